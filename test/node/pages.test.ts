@@ -169,7 +169,7 @@ describe('pages on a node', () => {
     await cluster.promote();
     expect(await pageCountAfter(SWEPT_MS)).to.equal(3);
     await cluster.clock.advance(SWEPT_MS);
-    const listing = spy(engineOf(cluster.primary).store, 'keyPage');
+    const listing = spy(engineOf(cluster.primary).store, 'scan').withArgs('keyPage');
     await cluster.write(put('other', 'v'));
     await cluster.clock.advance(SWEPT_MS);
     expect(listing.callCount).to.equal(0);
@@ -192,7 +192,7 @@ describe('pages on a node', () => {
 
     it('and deletes cost the sweeper no listing, even if their root keeps changing', async () => {
       await keepChanging(0, 70);
-      const listing = spy(engineOf(cluster.primary).store, 'keyPage');
+      const listing = spy(engineOf(cluster.primary).store, 'scan').withArgs('keyPage');
       await keepChanging(70, 110);
       expect(listing.callCount).to.equal(0);
       await cluster.write(del('k'));

@@ -5,6 +5,7 @@ import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
 import { EVENT_FLAGS_SUFFIX } from '../../lib/protocol/gateway-setting.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
+import type { EvictionSlice } from '../../lib/storage/table/eviction-slice.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
@@ -51,11 +52,11 @@ describe('eviction', () => {
   /** Runs `act` once, when the primary has found its victims and has not yet deleted them. */
   const afterScan = (act: () => unknown): void => {
     const { store } = engineOf(pair.primary);
-    const scan = store.evictionSlice.bind(store);
-    store.evictionSlice = async (request) => {
-      const slice = await scan(request);
-      if (slice.victims.length === 0) return slice;
-      store.evictionSlice = scan;
+    const scan = store.scan.bind(store);
+    store.scan = async (name, request) => {
+      const slice = await scan(name, request);
+      if (name !== 'evictionSlice' || (slice as EvictionSlice).victims.length === 0) return slice;
+      store.scan = scan;
       await act();
       return slice;
     };

@@ -19,7 +19,7 @@ describe('a key that expires', () => {
     expect([primary.get('session'), replica.get('session')]).to.deep.equal([undefined, undefined]);
     await cluster.clock.advance(5_000);
     for (const { stores } of [primary, replica]) {
-      expect(await cluster.clock.until(stores.last!.countRows())).to.equal(0);
+      expect(await cluster.clock.until(stores.last!.scan('countRows', undefined))).to.equal(0);
     }
     await cluster.stopAll();
   });

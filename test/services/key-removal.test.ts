@@ -13,9 +13,11 @@ describe('the pauses of a range delete', () => {
     const idleAtMs = clock.monotonicMs() + sqlite.busyUntilMs;
     const pauses = new Set<number>();
     let pageCount = 0;
-    const keyPage = async (): Promise<unknown> => {
+    const scan = async (name: string): Promise<unknown> => {
+      if (name === 'rowIds') return { rowIds: new Float64Array((PAGE_COUNT - 1) * 1_024), rest: undefined };
       pageCount += 1;
-      return { lsn: 1, entries: [{ key: `key ${pageCount}` }], isLast: pageCount === PAGE_COUNT };
+      const key = `key ${pageCount}`;
+      return name === 'keyPage' ? { lsn: 1, entries: [{ key }], isLast: false } : { lsn: 1, keys: [key] };
     };
     const appliedThrough = (_lsn: number, signal: AbortSignal): Promise<void> => {
       pauses.add(pageCount);
@@ -24,7 +26,7 @@ describe('the pauses of a range delete', () => {
     const refuse = (): Promise<void> => Promise.reject(new ShiplogError('disk-full', 'the disk is full'));
     const dependencies = {
       clock,
-      listed: { store: { keyPage } },
+      listed: { store: { scan } },
       table: { visible: { lsn: 1 }, appliedThrough, appliedOrFull: sqlite.isFull ? refuse : appliedThrough },
       deleteFound: async () => ({ deleted: 1, position: null }),
     };

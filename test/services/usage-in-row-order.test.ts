@@ -8,15 +8,13 @@ import type { EngineSource } from '../../lib/services/engine-source.ts';
 import { UsageScans } from '../../lib/services/keys/usage-scans.ts';
 import { pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { UsageDocument } from '../../lib/protocol/usage-document.ts';
-import { readUsageSlice } from '../../lib/storage/sqlite/key-pages.ts';
-import { readRowUsageSlice } from '../../lib/storage/sqlite/row-usage-scan.ts';
 import { openUnchecked } from '../../lib/storage/sqlite/sqlite-connection.ts';
 import { createSqliteDatabase } from '../../lib/storage/sqlite/sqlite-store.ts';
-import type { Store } from '../../lib/storage/table/store.ts';
+import type { Scanner } from '../../lib/storage/table/scans.ts';
+import { scannerOf } from '../storage/sqlite/scanner-of.ts';
 import { TEST_CLUSTER_ID, range } from '../storage/sqlite/store-suite.ts';
 import { effort } from '../support/effort.ts';
 
-type UsageStore = Pick<Store, 'usageSlice' | 'rowUsageSlice'>;
 type Row = readonly [key: string, valueBytes: number, expiresAtMs: number | null];
 
 const NOW_MS = 100;
@@ -25,18 +23,14 @@ describe('the usage of a prefix that is read in row order', () => {
   let directory: string;
   let database: Database;
   let sliceCounts: { byKey: number; byRow: number };
-  const byKey: UsageStore = {
-    usageSlice: async (request) => {
-      sliceCounts.byKey += 1;
-      return readUsageSlice(database, request);
+  const byRow: Scanner = {
+    scan: (name, request) => {
+      sliceCounts[name === 'usageSlice' ? 'byKey' : 'byRow'] += 1;
+      return scannerOf(database).scan(name, request);
     },
   };
-  const byRow: UsageStore = {
-    ...byKey,
-    rowUsageSlice: async (request) => {
-      sliceCounts.byRow += 1;
-      return readRowUsageSlice(database, request);
-    },
+  const byKey: Scanner = {
+    scan: async (name, request) => (name === 'usageSlice' ? byRow.scan(name, request) : (undefined as never)),
   };
 
   before(() => {
@@ -57,7 +51,7 @@ describe('the usage of a prefix that is read in row order', () => {
     for (const [key, valueBytes, expiresAtMs] of rows) insert.run(key, 'v'.repeat(valueBytes), expiresAtMs);
   }
 
-  function measure(storeOf: () => UsageStore, prefix = '', delimiter = '/'): Promise<UsageDocument> {
+  function measure(storeOf: () => Scanner, prefix = '', delimiter = '/'): Promise<UsageDocument> {
     sliceCounts = { byKey: 0, byRow: 0 };
     const source = { readableEngine: () => ({ store: storeOf(), table: { nowMs: () => NOW_MS } }) };
     const scans = new UsageScans(source as unknown as EngineSource);
@@ -65,7 +59,7 @@ describe('the usage of a prefix that is read in row order', () => {
   }
 
   async function expectAsInKeyOrder(
-    storeOf: () => UsageStore,
+    storeOf: () => Scanner,
     prefix?: string,
     delimiter?: string,
   ): Promise<void> {

@@ -16,12 +16,10 @@ import { type ValueDocument, isBinary, valueDocumentOf, valueInDocument } from '
 import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
 import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
 import { addDigests, formatDigest } from '../../lib/storage/table/rolling-digest.ts';
+import type { ScanName, ScanRequest, ScanResult } from '../../lib/storage/table/scans.ts';
 import type {
   AppliedState,
   DueKey,
-  KeyPage,
-  KeyPageRequest,
-  ListedRange,
   PrefixSizes,
   RowsCheck,
   SnapshotFile,
@@ -33,22 +31,11 @@ import type {
   RenewedValueChanges,
 } from '../../lib/storage/table/store.ts';
 import { TableDigester } from '../../lib/storage/table/table-digest.ts';
-import { keyPageOf, keysWithin } from './key-pages.ts';
 import { storedOf } from './log-writer.ts';
-import {
-  type SizedRow,
-  type UsageSlice,
-  type UsageSliceRequest,
-  usageSliceOf,
-} from '../../lib/storage/table/usage-slice.ts';
-import {
-  type EvictionSlice,
-  type EvictionSliceRequest,
-  evictionSliceOf,
-} from '../../lib/storage/table/eviction-slice.ts';
-import { type KeyBounds, boundsOf } from '../../lib/protocol/key-range.ts';
+import { rowIdOf, scansOf, sizedRowsOf } from './memory-scans.ts';
+import { boundsOf } from '../../lib/protocol/key-range.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
-import { isSequence } from '../../lib/protocol/queue-warning.ts';
+import { ExpirySchedule } from '../../lib/storage/table/expiry-schedule.ts';
 
 /** One state of the table. Never changed: each transaction makes the next one. */
 interface TableState {
@@ -82,6 +69,7 @@ export class MemoryStore implements Store {
   readonly #options: MemoryStoreOptions;
   /** What the last checkpoint made safe, then each transaction since. A crash leaves one of them. */
   #states: TableState[];
+  readonly #expiries = new ExpirySchedule(this);
   #metered: readonly string[] = [];
   #applying = false;
   #pinning = false;
@@ -206,6 +194,7 @@ export class MemoryStore implements Store {
 
   async dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): Promise<readonly DueKey[]> {
     this.#assertOpen();
+    if (this.writeLevel >= WRITE_KINDS.expiryBuckets.level) return this.#expiries.dueKeys(untilMs, countMax);
     const due = [...this.#newest.rows].flatMap(([key, { expiresAtMs }]) =>
       expiresAtMs !== null && expiresAtMs <= untilMs ? [{ key, expiresAtMs }] : [],
     );
@@ -239,6 +228,12 @@ export class MemoryStore implements Store {
       this.#assertOpen();
       if (this.partsTransactions) this.#states.push({ ...this.#newest, applied: next.applied });
       this.#states.push(next);
+      if (next.writeLevel < WRITE_KINDS.expiryBuckets.level) return;
+      for (const [key, { lsn, expiresAtMs }] of next.rows) {
+        if (lsn >= batches[0]!.firstLsn && expiresAtMs !== null) {
+          this.#expiries.noteWritten([expiresAtMs, rowIdOf(key)]);
+        }
+      }
     } finally {
       this.#applying = false;
     }
@@ -338,48 +333,16 @@ export class MemoryStore implements Store {
     // They keep no checkpoint waiting.
   }
 
-  async countRows(): Promise<number> {
-    this.#assertOpen();
-    const { rows } = this.#newest;
-    await nextTurn(this.#options.clock);
-    return rows.size;
-  }
-
-  async keyPage(request: KeyPageRequest): Promise<KeyPage> {
+  async scan<Name extends ScanName>(name: Name, request: ScanRequest<Name>): Promise<ScanResult<Name>> {
     this.#assertOpen();
     const { applied, rows } = this.#newest;
     await nextTurn(this.#options.clock);
-    return { lsn: applied.lsn, ...keyPageOf(rows, request) };
-  }
-
-  async countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
-    this.#assertOpen();
-    const { applied, rows } = this.#newest;
-    await nextTurn(this.#options.clock);
-    return { lsn: applied.lsn, count: keysWithin(rows, range).length };
-  }
-
-  async usageSlice(request: UsageSliceRequest): Promise<UsageSlice> {
-    this.#assertOpen();
-    await nextTurn(this.#options.clock);
-    return usageSliceOf(this.#sizedRows(request.bounds), request);
-  }
-
-  async evictionSlice(request: EvictionSliceRequest): Promise<EvictionSlice> {
-    this.#assertOpen();
-    await nextTurn(this.#options.clock);
-    const { rows } = this.#newest;
-    const aged = keysWithin(rows, { bounds: request.bounds, nowMs: undefined }).map((key) => {
-      const { value, lsn, expiresAtMs } = rows.get(key)!;
-      const isQueue = Number(expiresAtMs === null && isSequence(value));
-      return [key, Buffer.byteLength(key) + Buffer.byteLength(value), lsn, expiresAtMs, isQueue] as const;
-    });
-    return evictionSliceOf(aged, (key) => rows.get(key)?.value, request);
+    return scansOf(applied.lsn, rows)[name](request as never) as ScanResult<Name>;
   }
 
   get prefixSizes(): PrefixSizes {
     const bytesUnder = (prefix: string): number =>
-      this.#sizedRows(boundsOf({ prefix })).reduce((sum, [, bytes]) => sum + bytes, 0);
+      sizedRowsOf(this.#newest.rows, boundsOf({ prefix })).reduce((sum, [, bytes]) => sum + bytes, 0);
     return new Map(this.#metered.map((prefix) => [prefix, { bytes: bytesUnder(prefix), isCounting: false }]));
   }
 
@@ -387,14 +350,6 @@ export class MemoryStore implements Store {
     this.#assertOpen();
     await nextTurn(this.#options.clock);
     this.#metered = prefixes;
-  }
-
-  #sizedRows(bounds: KeyBounds): readonly SizedRow[] {
-    const { rows } = this.#newest;
-    return keysWithin(rows, { bounds, nowMs: undefined }).map((key) => {
-      const { value, expiresAtMs } = rows.get(key)!;
-      return [key, Buffer.byteLength(key) + Buffer.byteLength(value), expiresAtMs];
-    });
   }
 
   async *rowsAfter(afterLsn: number): AsyncGenerator<KeyedRow, void> {

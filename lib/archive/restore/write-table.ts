@@ -50,7 +50,7 @@ export async function writeByReplay({ newReader, plan, target }: TableWork): Pro
   const table = await openSnapshotTable(reader, plan.snapshot, target);
   try {
     const lastWallMs = await applyLog(table, reader.replay(plan));
-    return { state: table.applied, rowCount: await table.countRows(), lastWallMs };
+    return { state: table.applied, rowCount: await table.scan('countRows', undefined), lastWallMs };
   } finally {
     await table.close();
   }

@@ -4,7 +4,7 @@ import { boundsOf } from '../../protocol/key-range.ts';
 import type { Queue, QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { ListedKey } from '../../storage/table/store.ts';
+import type { ListedKey } from '../../storage/table/scans.ts';
 
 export type NamedQueue = Pick<Queue, 'key' | 'type'>;
 /** Returns true if a list, sorted set or stream is a job queue. */
@@ -101,7 +101,7 @@ export class KnownQueues {
     await table.appliedOrFull(table.visible.lsn, signal);
     for (let bounds = boundsOf({ prefix }); ;) {
       const beganMs = this.#clock.monotonicMs();
-      const { entries, isLast } = await store.keyPage({ ...PAGE, prefix, bounds });
+      const { entries, isLast } = await store.scan('keyPage', { ...PAGE, prefix, bounds });
       signal.throwIfAborted();
       const found = longestOf(entries.flatMap(queueIn), this.#isQueue);
       for (const { key, type } of found) this.#known.set(key, { type, seenMs: beganMs });

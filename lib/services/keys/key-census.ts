@@ -27,7 +27,7 @@ export class KeyCensus {
     if (engine === undefined || beganMs < this.#dueMs) return;
     this.#dueMs = Infinity;
     this.count = await engine.store
-      .countKeys({ bounds: boundsOf({}), pages: 'hidden', nowMs: undefined })
+      .scan('countKeys', { bounds: boundsOf({}), pages: 'hidden', nowMs: undefined })
       .then(
         ({ count }) => count,
         () => null,

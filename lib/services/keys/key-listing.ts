@@ -2,7 +2,8 @@
 import { boundsOf } from '../../protocol/key-range.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
-import type { ListedRange, Store } from '../../storage/table/store.ts';
+import type { ListedRange } from '../../storage/table/scans.ts';
+import type { Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { KeyCount, KeyList, KeyListRequest, ShownRange } from '../read-api.ts';
 import { KeyOverlay, type OverlayRequest } from './key-overlay.ts';
@@ -31,7 +32,7 @@ export async function listKeys(source: ListingSource, request: KeyListRequest): 
   const { lsn, entries, isLast } = await scanVisible(
     source,
     { bounds: boundsOf(request), pages: pagesOf(request), detail },
-    (range) => engine.store.keyPage({ ...range, ...page }),
+    (range) => engine.store.scan('keyPage', { ...range, ...page }),
     (stored, overlay, range) => overlay.mergedWith(stored, { ...range, ...page }),
   );
   const { history } = engine;
@@ -49,7 +50,7 @@ export async function countKeys(source: ListingSource, request: ShownRange): Pro
   const { lsn, count } = await scanVisible(
     source,
     { bounds: boundsOf(request), pages: pagesOf(request), detail: 'key' },
-    (range) => engine.store.countKeys(range),
+    (range) => engine.store.scan('countKeys', range),
     (stored, overlay, { nowMs }) => ({
       lsn: overlay.lsn,
       count: stored.count + overlay.rowsAt(nowMs).length,

@@ -10,7 +10,7 @@ import { type KeyBounds, type KeyDetail, foldedKey } from '../../protocol/key-ra
 import { isPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import { summaryOf } from '../../protocol/value-summary.ts';
-import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/store.ts';
+import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/scans.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 
 /** Each listing handles its whole overlay in the main thread. Beyond these limits, it waits for the older writes. */

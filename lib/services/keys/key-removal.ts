@@ -8,10 +8,12 @@
  * The deletion pauses regularly to let SQLite apply the logged deletes. Without the pauses, logging and
  * applying would run at the same time. That would occupy two CPU cores and delay reads.
  */
-import { type KeyBounds, type KeyRange, boundsOf } from '../../protocol/key-range.ts';
+import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
-import type { KeyPage } from '../../storage/table/store.ts';
+import type { KeyPage } from '../../storage/table/scans.ts';
+import { keysInRowOrder } from '../../storage/table/row-order.ts';
+import { thresholds } from '../../storage/table/thresholds.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { Listed } from './key-listing.ts';
 import type { KeyRemoval } from '../write-api.ts';
@@ -97,38 +99,30 @@ async function* batchesOf(
   }
 }
 
-/** The first page comes in key order, so a small range needs only one query. The store may order the rest. */
+/** The first page comes in key order, so a small range needs only one query. */
 async function* pagesOf(
   { store, nowMs }: RemovalDependencies['listed'],
   range: KeyRange,
 ): AsyncGenerator<KeyPage, void> {
-  const pageIn = (bounds: KeyBounds, throughLsn?: number): Promise<KeyPage> =>
-    store.keyPage({
-      bounds,
-      // Don't delete pages here. A collection that is written meanwhile survives, and needs its pages.
-      // `PageSweeper` deletes the pages of the deleted collections.
-      pages: 'hidden',
-      nowMs,
-      throughLsn,
-      limit: PAGE_KEYS,
-      isReverse: false,
-      detail: 'key',
-      bytesMax: 0,
-      prefix: '',
-      delimiter: undefined,
-    });
-  let page = await pageIn(boundsOf(range));
-  // Keys that are written after this LSN are not deleted.
-  const throughLsn = page.lsn;
-  yield page;
-  while (!page.isLast) {
-    const bounds = boundsOf({ ...range, after: page.entries.at(-1)!.key });
-    if (store.keysInRowOrder !== undefined) {
-      return yield* store.keysInRowOrder({ bounds, nowMs, throughLsn, limit: PAGE_KEYS });
-    }
-    page = await pageIn(bounds, throughLsn);
-    yield page;
-  }
+  const first = await store.scan('keyPage', {
+    bounds: boundsOf(range),
+    // Don't delete pages here. A collection that is written meanwhile survives, and needs its pages.
+    // `PageSweeper` deletes the pages of the deleted collections.
+    pages: 'hidden',
+    nowMs,
+    limit: thresholds.rowOrderKeys,
+    isReverse: false,
+    detail: 'key',
+    bytesMax: 0,
+    prefix: '',
+    delimiter: undefined,
+  });
+  yield first;
+  if (first.isLast) return;
+  const last = first.entries.at(-1);
+  const bounds = boundsOf(last === undefined ? range : { ...range, after: last.key });
+  // Keys that are written after the first page are not deleted.
+  yield* keysInRowOrder(store, { bounds, nowMs, throughLsn: first.lsn, limit: PAGE_KEYS });
 }
 
 /**

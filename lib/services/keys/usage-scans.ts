@@ -46,7 +46,7 @@ export class UsageScans {
       signal.throwIfAborted();
       // The node may replace its data with a snapshot between two slices.
       const { store, table } = this.#source.readableEngine();
-      const slice = await store.usageSlice({ bounds, prefix, delimiter, nowMs: table.nowMs() });
+      const slice = await store.scan('usageSlice', { bounds, prefix, delimiter, nowMs: table.nowMs() });
       const whole = isFirst && slice.next !== undefined ? await this.#scanRows(request, signal) : undefined;
       tally.add(whole ?? slice);
       if (whole !== undefined || slice.next === undefined) return tally.finish();
@@ -64,7 +64,7 @@ export class UsageScans {
       const engine = this.#source.readableEngine();
       // Row ids mean nothing in another store.
       if (engine.store !== store) break;
-      const slice = await store.rowUsageSlice?.({
+      const slice = await store.scan('rowUsageSlice', {
         bounds,
         prefix,
         delimiter,

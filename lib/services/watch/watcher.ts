@@ -17,7 +17,7 @@ import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { TimeOfDay } from '../../storage/table/time-of-day.ts';
-import type { KeyPage } from '../../storage/table/store.ts';
+import type { KeyPage } from '../../storage/table/scans.ts';
 import type { ChangeFeed, FeedMember } from './change-feed.ts';
 import type { KeySelection } from './key-selection.ts';
 import type { RenewedValues } from '../../storage/table/renewed-values.ts';

@@ -120,7 +120,7 @@ export class Watches implements NodeWatches {
 function pagesOf(engine: Engine, hasValues: boolean): ReadPage {
   return (range, throughLsn) => {
     const { store, nowMs } = listedOf(engine);
-    return store.keyPage({
+    return store.scan('keyPage', {
       pages: 'hidden',
       bounds: boundsOf(range),
       nowMs,

@@ -6,7 +6,8 @@ import type { Database } from 'better-sqlite3';
 import { statSync } from 'node:fs';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { SCANNED_BYTES_MIN, scanFile } from './scan/file-scan.ts';
+import { scanFile } from './scan/file-scan.ts';
+import { thresholds } from '../table/thresholds.ts';
 import { assertSchema, readAppliedRecord } from './schema.ts';
 import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
 import type { AppliedRecord } from './applied-record.ts';
@@ -18,7 +19,8 @@ import type { FileCheck } from './store-calls.ts';
  */
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
   const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-  const isSound = sizeBytes >= SCANNED_BYTES_MIN && scanFile(path, { comparesIndexes: depth === 'all' });
+  const isSound =
+    sizeBytes >= thresholds.fileScanBytes && scanFile(path, { comparesIndexes: depth === 'all' });
   return withFile(path, { readonly: true }, (database) =>
     isSound ? readAppliedRecord(database) : check(database, path, depth),
   );

@@ -1,37 +1,10 @@
 /** The two queries of `ExpirySchedule`. They need the index of expiry buckets. */
 import type { Database } from 'better-sqlite3';
+import type { BucketSlice, BucketSliceRequest, DueRow, DueRowsRequest } from '../table/scans.ts';
 import { EXPIRY_BUCKET } from './schema.ts';
-
-/** A place in the index of expiry buckets. */
-export interface BucketCursor {
-  readonly bucket: number;
-  readonly lsn: number;
-}
-
-export interface BucketSliceRequest {
-  /** Undefined at the beginning of the index. */
-  readonly after: BucketCursor | undefined;
-  readonly lastBucket: number;
-  readonly countMax: number;
-}
-
-export interface BucketSlice {
-  /** The expiry time and the row id of each row, in turn. */
-  readonly deadlines: readonly number[];
-  /** Undefined if no rows are left through `lastBucket`. */
-  readonly next: BucketCursor | undefined;
-}
-
-export interface DueRowsRequest {
-  readonly rowIds: readonly number[];
-  readonly untilMs: number;
-}
-
-export type DueRow = readonly [rowId: number, key: string, expiresAtMs: number];
 
 const FROM_INDEX = 'FROM kv INDEXED BY kv_by_expiry_bucket WHERE expires_at_ms IS NOT NULL';
 
-/** Reads the next entries of one bucket from the index. */
 export function readBucketSlice(
   database: Database,
   { after = { bucket: 0, lsn: -1 }, lastBucket, countMax }: BucketSliceRequest,
@@ -53,7 +26,6 @@ export function readBucketSlice(
   return { deadlines, next: bucket === undefined ? undefined : { bucket, lsn: -1 } };
 }
 
-/** Returns those of the rows that still exist, and expire at or before `untilMs`. The earliest comes first. */
 export function readDueRows(database: Database, { rowIds, untilMs }: DueRowsRequest): readonly DueRow[] {
   return database
     .prepare<[string, number], DueRow>(

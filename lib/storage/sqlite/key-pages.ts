@@ -17,7 +17,6 @@ import { summaryOf } from '../../protocol/value-summary.ts';
 import { PAGE_ID_LENGTH, isPageKey } from '../../protocol/pages.ts';
 import {
   EXPIRY_BUCKET,
-  EXPIRY_BUCKET_MS,
   HAS_PAGE_MARK,
   IS_PAGE,
   allowsDeadlines,
@@ -25,8 +24,9 @@ import {
   hasHadPages,
   readAppliedState,
 } from './schema.ts';
+import { EXPIRY_BUCKET_MS } from '../table/expiry-schedule.ts';
 import { BYTES_FIELD, KEYED_ROW_FIELDS } from './row-columns.ts';
-import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
+import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/scans.ts';
 import {
   type SizedRow,
   type UsageSlice,

@@ -68,9 +68,8 @@ const TABLES = {
 const DEADLINE_INDEX = {
   kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
 } as const;
-/** The bucket of a row's expiry time. A bucket spans about 17 minutes. */
+/** The bucket of a row's expiry time: that time divided by `EXPIRY_BUCKET_MS`. */
 export const EXPIRY_BUCKET = 'expires_at_ms >> 20';
-export const EXPIRY_BUCKET_MS = 2 ** 20;
 /**
  * Replaces `DEADLINE_INDEX` in format 13. Its entries sort by bucket and LSN, so written rows go to the ends of their
  * buckets, and share pages. Sorted by exact time, nearly every row of a transaction would be on a page of its own.

@@ -20,7 +20,8 @@ import {
 import { assert } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { keepFewPages, openReader } from './sqlite-connection.ts';
-import { SCANNED_BYTES_MIN, scanFile } from './scan/file-scan.ts';
+import { scanFile } from './scan/file-scan.ts';
+import { thresholds } from '../table/thresholds.ts';
 import { PAGE_BYTES } from './scan/page-file.ts';
 import { allowsRenewals, givesSpaceBack, readAppliedRecord } from './schema.ts';
 import type { ExportResult } from './store-calls.ts';
@@ -50,7 +51,7 @@ export async function exportSnapshot(database: Database, path: string): Promise<
 }
 
 function suitsPageCopy(database: Database): boolean {
-  return givesSpaceBack(database) && pageCountOf(database) * PAGE_BYTES >= SCANNED_BYTES_MIN;
+  return givesSpaceBack(database) && pageCountOf(database) * PAGE_BYTES >= thresholds.fileScanBytes;
 }
 
 function pageCountOf(database: Database): number {

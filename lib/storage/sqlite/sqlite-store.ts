@@ -7,7 +7,7 @@
  *   lister         reads pages of keys, their sizes, and the expiring rows of a large table
  *   counter        counts the keys of a large table, or collects their row ids
  *   prefetchers    load rows into memory ahead of get(); used only when reads have been slow
- *   temporary      one thread for each export, digest or count
+ *   temporary      one thread for each export or digest
  *
  * All worker threads but the writer start on first use. No write, sync or checkpoint runs on the main thread,
  * so none of them blocks the event loop.
@@ -42,11 +42,7 @@ import { RowHints } from './row-hints.ts';
 import type {
   AppliedState,
   DueKey,
-  KeyPage,
-  KeyPageRequest,
-  ListedRange,
   PrefixSizes,
-  RowOrderRequest,
   RowsCheck,
   SnapshotFile,
   Store,
@@ -57,9 +53,7 @@ import type {
 } from '../table/store.ts';
 import { ColdReads } from './cold-reads.ts';
 import { flushingCopy } from './copy-flush.ts';
-import { readBucketSlice, readDueRows } from './expiry-reads.ts';
-import { ExpirySchedule } from './expiry-schedule.ts';
-import { type RowOrderReads, keysInRowOrder } from './row-order.ts';
+import { ExpirySchedule } from '../table/expiry-schedule.ts';
 import { EarlyFlush } from './early-flush.ts';
 import { createSchema } from './schema.ts';
 import { removeCopy } from './snapshot-export.ts';
@@ -76,10 +70,10 @@ import type {
   RowsPage,
 } from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
-import type { EvictionSlice, EvictionSliceRequest } from '../table/eviction-slice.ts';
-import type { RowUsageRequest, RowUsageSlice } from '../table/row-usage.ts';
+import type { ScanName, ScanRequest, ScanResult } from '../table/scans.ts';
+import { thresholds } from '../table/thresholds.ts';
+import { receivedResult, runScan } from './sqlite-scans.ts';
 import { stateAfter } from '../table/state-after.ts';
-import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 import type { Value } from '../../protocol/value.ts';
 
 /**
@@ -151,11 +145,6 @@ const SMALL_CHECKPOINT_BYTES = 16 * MIB;
 /** Up to this size, the buffer that passes transactions to the writer thread is never shrunk. */
 const SHARED_BYTES_KEPT = 16 * MIB;
 
-/** A larger table gets a thread for counting keys, because listings could wait for seconds behind a count. */
-const QUICKLY_COUNTED_BYTES_MAX = 256 * MIB;
-
-const EXPIRY_IN_MAIN_THREAD_BYTES_MAX = 64 * MIB;
-
 /** The names of the worker threads that start on first use and then keep running. */
 type LastingThread = 'checkpointer' | 'lister' | 'counter' | `prefetcher ${number}`;
 
@@ -164,18 +153,7 @@ export class SqliteStore implements Store {
   readonly #reader: PointReader;
   readonly #clock: Pick<Clock, 'defer'>;
   readonly #coldReads: ColdReads;
-  readonly #expiries = new ExpirySchedule({
-    bucketSlice: (request) =>
-      this.#readForExpiry(
-        (database) => readBucketSlice(database, request),
-        (thread) => thread.call('bucketSlice', request),
-      ),
-    dueRows: (request) =>
-      this.#readForExpiry(
-        (database) => readDueRows(database, request),
-        (thread) => thread.call('dueRows', request),
-      ),
-  });
+  readonly #expiries = new ExpirySchedule(this);
   readonly #earlyFlush: EarlyFlush;
   readonly writeLevel: number;
   #hasHadPages: boolean;
@@ -329,16 +307,6 @@ export class SqliteStore implements Store {
     } catch (error) {
       throw storeError(error, `can't read from ${this.#path}`);
     }
-  }
-
-  /** The rows of a large table may be on the disk, so a thread reads them. A small table saves the thread's memory. */
-  async #readForExpiry<Result>(
-    here: (database: Database) => Result,
-    inThread: (thread: StoreThread) => Promise<Result>,
-  ): Promise<Result> {
-    if (this.sizeBytes() > EXPIRY_IN_MAIN_THREAD_BYTES_MAX) return this.#list(inThread);
-    await new Promise<void>((resolve) => this.#clock.defer(resolve));
-    return this.#reader.query(here);
   }
 
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
@@ -579,50 +547,31 @@ export class SqliteStore implements Store {
     this.#digestRound[0]! += 1;
   }
 
-  countRows(): Promise<number> {
-    return this.#inTask('count', (thread) => thread.call('countRows', undefined));
+  async scan<Name extends ScanName>(name: Name, request: ScanRequest<Name>): Promise<ScanResult<Name>> {
+    const place = this.#placeOf(name);
+    if (place !== 'main') {
+      return receivedResult(
+        name,
+        await this.#list((thread) => thread.call('scan', { name, request }), place),
+      );
+    }
+    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    return receivedResult(
+      name,
+      this.#reader.query((database) => runScan(database, name, request)),
+    );
   }
 
-  async keyPage(request: KeyPageRequest): Promise<KeyPage> {
-    const page = await this.#list((thread) => thread.call('keyPage', request));
-    return {
-      ...page,
-      entries: page.entries.map((entry) => (typeof entry === 'string' ? { key: entry } : receivedRow(entry))),
-    };
+  /** A small table saves the memory of threads. */
+  #placeOf(name: ScanName): LastingThread | 'main' {
+    if (name === 'bucketSlice' || name === 'dueRows') {
+      return this.sizeBytes() > thresholds.expiryThreadBytes ? 'lister' : 'main';
+    }
+    const readsWholeRange = name === 'countKeys' || name === 'countRows' || name === 'rowIds';
+    return readsWholeRange && this.sizeBytes() > thresholds.countingThreadBytes ? 'counter' : 'lister';
   }
 
-  async countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
-    return this.#list((thread) => thread.call('countKeys', range), this.#threadForIndexScan);
-  }
-
-  keysInRowOrder(request: RowOrderRequest): AsyncGenerator<KeyPage, void> {
-    const reads: RowOrderReads = {
-      rowIds: (range) => this.#list((thread) => thread.call('rowIds', range), this.#threadForIndexScan),
-      keysOfRows: (rows) => this.#list((thread) => thread.call('keysOfRows', rows)),
-    };
-    return keysInRowOrder(reads, request);
-  }
-
-  get #threadForIndexScan(): LastingThread {
-    return this.sizeBytes() > QUICKLY_COUNTED_BYTES_MAX ? 'counter' : 'lister';
-  }
-
-  usageSlice(request: UsageSliceRequest): Promise<UsageSlice> {
-    return this.#list((thread) => thread.call('usageSlice', request));
-  }
-
-  rowUsageSlice(request: RowUsageRequest): Promise<RowUsageSlice | undefined> {
-    return this.#list((thread) => thread.call('rowUsageSlice', request));
-  }
-
-  evictionSlice(request: EvictionSliceRequest): Promise<EvictionSlice> {
-    return this.#list((thread) => thread.call('evictionSlice', request));
-  }
-
-  async #list<Result>(
-    read: (thread: StoreThread) => Promise<Result>,
-    name: LastingThread = 'lister',
-  ): Promise<Result> {
+  async #list<Result>(read: (thread: StoreThread) => Promise<Result>, name: LastingThread): Promise<Result> {
     const listing = this.#lastingThread(name).then(read);
     this.#listings.add(listing);
     try {

@@ -14,14 +14,9 @@ import { DamageSearch } from '../../protocol/damage-search.ts';
 import type { TableDigest } from '../table/store.ts';
 import { TableDigester } from '../table/table-digest.ts';
 import { adoptDatabaseFile, identifyDatabaseFile, verifyDatabaseFile } from './database-file.ts';
-import { readKeysOfRows, readRowIds } from './row-order.ts';
-import { readEvictionSlice } from './eviction-scan.ts';
-import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { IndexRebuild } from './index-rebuild.ts';
-import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
-import { readRowUsageSlice } from './row-usage-scan.ts';
 import { RowHints } from './row-hints.ts';
 import {
   formatOf,
@@ -36,6 +31,7 @@ import { copyDatabase, digestFile, exportSnapshot } from './snapshot-export.ts';
 import { SqliteCheckpointer } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import { checkpointBeforeClose, openReader, openWriter } from './sqlite-connection.ts';
+import { runScan } from './sqlite-scans.ts';
 import { SqliteWriter } from './sqlite-writer.ts';
 import {
   type ApplyRequest,
@@ -110,17 +106,8 @@ class SqliteWorker {
     rowsAfter: (request) => this.#rowsAfter(request),
     copyTable: ({ path }) => this.#copyTable(path),
     rowsByKey: (request) => this.#rowsByKey(request),
-    keyPage: (request) => readKeyPage(this.#databaseOrThrow(), request),
-    countKeys: (range) => countKeys(this.#databaseOrThrow(), range),
-    evictionSlice: (request) => readEvictionSlice(this.#databaseOrThrow(), request),
-    rowIds: (request) => readRowIds(this.#databaseOrThrow(), request),
-    keysOfRows: (request) => readKeysOfRows(this.#databaseOrThrow(), request),
-    bucketSlice: (request) => readBucketSlice(this.#databaseOrThrow(), request),
-    dueRows: (request) => readDueRows(this.#databaseOrThrow(), request),
-    usageSlice: (request) => readUsageSlice(this.#databaseOrThrow(), request),
-    rowUsageSlice: (request) => readRowUsageSlice(this.#databaseOrThrow(), request),
+    scan: ({ name, request }) => runScan(this.#databaseOrThrow(), name, request as never),
     prefetch: ({ keys }) => this.#prefetch(keys),
-    countRows: () => this.#countRows(),
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
     identifyFile: ({ path }) => identifyDatabaseFile(path),
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
@@ -276,13 +263,9 @@ class SqliteWorker {
     this.#database = openReader(path);
     return {
       ...readAppliedRecord(this.#database),
-      rowCount: this.#countRows(),
+      rowCount: runScan(this.#database, 'countRows', undefined),
       writeLevel: formatOf(this.#database),
     };
-  }
-
-  #countRows(): number {
-    return this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number;
   }
 
   #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {

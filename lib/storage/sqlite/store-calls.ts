@@ -5,22 +5,10 @@
 import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
 import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
-import type {
-  KeyPageRequest,
-  ListedRange,
-  PrefixSizes,
-  RowsCheck,
-  TableRewind,
-  RenewedValueChanges,
-} from '../table/store.ts';
-import type { BucketSlice, BucketSliceRequest, DueRow, DueRowsRequest } from './expiry-reads.ts';
-import type { KeysOfRows, KeysOfRowsRequest, RowIds, RowIdsRequest } from './row-order.ts';
+import type { PrefixSizes, RowsCheck, TableRewind, RenewedValueChanges } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
-import type { SentKeyPage } from './key-pages.ts';
 import type { RowTuple } from './row-columns.ts';
-import type { EvictionSlice, EvictionSliceRequest } from '../table/eviction-slice.ts';
-import type { RowUsageRequest, RowUsageSlice } from '../table/row-usage.ts';
-import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
+import type { ScanName } from '../table/scans.ts';
 
 export interface StoreCalls {
   /** Opens the thread's connection. Only the calls that end in `File` work without it. */
@@ -68,28 +56,20 @@ export interface StoreCalls {
   readonly copyTable: { readonly request: { readonly path: string }; readonly result: CopiedTable };
   /** Reads one page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
-  readonly keyPage: { readonly request: KeyPageRequest; readonly result: SentKeyPage };
+  /** Calls `runScan`. */
+  readonly scan: {
+    readonly request: { readonly name: ScanName; readonly request: unknown };
+    readonly result: unknown;
+  };
   readonly meterPrefixes: {
     readonly request: { readonly prefixes: readonly string[] };
     readonly result: PrefixSizes;
-  };
-  readonly evictionSlice: { readonly request: EvictionSliceRequest; readonly result: EvictionSlice };
-  readonly rowIds: { readonly request: RowIdsRequest; readonly result: RowIds };
-  readonly keysOfRows: { readonly request: KeysOfRowsRequest; readonly result: KeysOfRows };
-  readonly bucketSlice: { readonly request: BucketSliceRequest; readonly result: BucketSlice };
-  readonly dueRows: { readonly request: DueRowsRequest; readonly result: readonly DueRow[] };
-  readonly usageSlice: { readonly request: UsageSliceRequest; readonly result: UsageSlice };
-  readonly rowUsageSlice: { readonly request: RowUsageRequest; readonly result: RowUsageSlice | undefined };
-  readonly countKeys: {
-    readonly request: ListedRange;
-    readonly result: { readonly lsn: number; readonly count: number };
   };
   /**
    * Reads rows only to bring their pages into memory. Returns the milliseconds that this took, or 0 if
    * nothing had to be read from the disk.
    */
   readonly prefetch: { readonly request: { readonly keys: readonly string[] }; readonly result: number };
-  readonly countRows: { readonly request: undefined; readonly result: number };
   /** Checks a database file before it is used, such as a downloaded snapshot. Works without `open`. */
   readonly verifyFile: {
     readonly request: { readonly path: string; readonly check: FileCheck };

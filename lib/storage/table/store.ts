@@ -11,15 +11,11 @@ import type { DamagedCollections } from '../../protocol/damage-search.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
-import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
-import type { ValueSummary } from '../../protocol/value-summary.ts';
 import type { Value } from '../../protocol/value.ts';
-import type { EvictionSlice, EvictionSliceRequest } from './eviction-slice.ts';
 import type { ForeignLock } from './foreign-lock.ts';
-import type { RowUsageRequest, RowUsageSlice } from './row-usage.ts';
-import type { UsageSlice, UsageSliceRequest } from './usage-slice.ts';
+import type { Scanner } from './scans.ts';
 
 /** The metadata that the store updates in the same transaction as the rows. */
 export interface AppliedState extends LogPoint {
@@ -89,62 +85,6 @@ export interface TableCopy extends LogPoint {
   close(): Promise<void>;
 }
 
-/** A range of keys to list or count. */
-export interface ListedRange {
-  readonly bounds: KeyBounds;
-  /**
-   * The current time, used to leave out expired keys. It is undefined if no key in the table has an expiry
-   * time.
-   */
-  readonly nowMs: number | undefined;
-  /** Keys that were last written after this LSN are left out. */
-  readonly throughLsn?: number | undefined;
-  /** These keys, which must be within `bounds`, are left out. */
-  readonly exceptKeys?: ReadonlySet<string>;
-  /** What becomes of the pages of large values (see `protocol/pages`). By default, they count as any other key. */
-  readonly pages?: 'hidden' | 'only' | undefined;
-}
-
-export interface KeyPageRequest extends ListedRange {
-  readonly isReverse: boolean;
-  /** The maximum number of entries in the page. */
-  readonly limit: number;
-  readonly detail: KeyDetail;
-  /** The maximum total size of the page's values, also of those that it only summarizes. A page of one entry may exceed it. */
-  readonly bytesMax: number;
-  /**
-   * `prefix` and `delimiter` group keys like directories. Keys that are equal up to the first delimiter after
-   * the prefix are listed as one entry. Without a delimiter, `prefix` is unused.
-   *
-   * For example, with the prefix `a/` and the delimiter `/`, the keys `a/b/1` and `a/b/2` are listed as
-   * `a/b/`.
-   */
-  readonly prefix: string;
-  readonly delimiter: string | undefined;
-}
-
-export interface RowOrderRequest extends Pick<KeyPageRequest, 'bounds' | 'nowMs' | 'limit'> {
-  readonly throughLsn: number;
-}
-
-export interface ListedKey {
-  readonly key: string;
-  readonly lsn?: number;
-  readonly expiresAtMs?: number | null;
-  readonly value?: Value;
-  readonly summary?: ValueSummary;
-  /** If true, this entry stands for all keys that start with `key`, like a directory in a file listing. */
-  readonly isFolded?: true;
-}
-
-export interface KeyPage {
-  /** The LSN of the table state that the page was read from. */
-  readonly lsn: number;
-  readonly entries: readonly ListedKey[];
-  /** True if this is the last page of the listing. */
-  readonly isLast: boolean;
-}
-
 export interface PrefixSize {
   /** The bytes of keys and values, also of expired keys that are not deleted yet. */
   readonly bytes: number;
@@ -154,7 +94,7 @@ export interface PrefixSize {
 
 export type PrefixSizes = ReadonlyMap<string, PrefixSize>;
 
-export interface Store {
+export interface Store extends Scanner, StoreFile {
   /** The position and epoch history after the last transaction that `apply` has completed. */
   readonly applied: AppliedState;
 
@@ -220,21 +160,6 @@ export interface Store {
    */
   checkRows(): Promise<RowsCheck | undefined>;
 
-  /**
-   * Makes the applied transactions durable in the database file. It may run concurrently with `apply`.
-   * @param isUnderLoad returns whether another large transaction will follow soon. The store then keeps its
-   * temporary disk space for that transaction.
-   * @returns the log position through which the table is durable, or undefined if a reader blocked the
-   * checkpoint.
-   */
-  checkpoint(isUnderLoad?: () => boolean): Promise<LogPoint | undefined>;
-
-  /**
-   * The lock of another process that has blocked the last `apply` or the last checkpoints. The store's own
-   * reads never count. An `apply` that has failed on the write lock may be repeated.
-   */
-  readonly foreignLock?: ForeignLock | undefined;
-
   /** Why the table lacks the index of expiry times that its format calls for. A later `apply` tries again. */
   readonly indexFailure?: string | undefined;
 
@@ -260,73 +185,6 @@ export interface Store {
    * unless all rows have been read already.
    */
   endDigests(): void;
-
-  /** Returns how many bytes of the database file are in use. A snapshot has about this size. */
-  sizeBytes(): number;
-
-  /** Returns how many bytes of the database file are free because rows were deleted. */
-  unusedBytes(): number;
-
-  /** Returns how many bytes the next checkpoint will add to the database file. */
-  growthBytes(): number;
-
-  /**
-   * The disk space that will be free once the next checkpoint has extended the database file. It is measured
-   * after each transaction.
-   */
-  readonly freeBytes: number;
-
-  /**
-   * Whether the database file shrinks when rows are deleted. A file that does not shrink can be converted
-   * with `vacuum`.
-   */
-  readonly givesSpaceBack: boolean;
-
-  /**
-   * Rewrites the database file without its unused space, so that it shrinks from then on. This renumbers the
-   * rows, so call it only directly after the store has opened. A failure or a crash leaves the table unchanged.
-   * @throws ShiplogError `store-failed` or `disk-full`.
-   */
-  vacuum(): Promise<void>;
-
-  /** Counts all rows. This reads the whole table, so it is too slow for hot paths. */
-  countRows(): Promise<number>;
-
-  /**
-   * Lists one page of keys in byte order. The page reflects at least everything applied so far.
-   * @throws ShiplogError `store-failed`.
-   */
-  keyPage(request: KeyPageRequest): Promise<KeyPage>;
-
-  /**
-   * Lists keys in the order in which they are cheapest to delete, without the pages of large values. A page of the
-   * listing may be empty. A store for which the order is irrelevant lacks this method.
-   */
-  keysInRowOrder?(request: RowOrderRequest): AsyncGenerator<KeyPage, void>;
-
-  /**
-   * Counts the keys in the range, one by one.
-   * @throws ShiplogError `store-failed`.
-   */
-  countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }>;
-
-  /**
-   * Sums up the first rows of a range by folder, in one short read.
-   * @throws ShiplogError `store-failed`.
-   */
-  usageSlice(request: UsageSliceRequest): Promise<UsageSlice>;
-
-  /**
-   * Works like `usageSlice` in the order in which the rows are stored, if the store has such an order.
-   * @returns undefined in place of the first slice if key order is likely to be faster.
-   */
-  rowUsageSlice?(request: RowUsageRequest): Promise<RowUsageSlice | undefined>;
-
-  /**
-   * Judges the first rows of a range for eviction, in one short read.
-   * @throws ShiplogError `store-failed`.
-   */
-  evictionSlice(request: EvictionSliceRequest): Promise<EvictionSlice>;
 
   /** The sizes of the prefixes last given to `meterPrefixes`. Each transaction brings them up to date. */
   readonly prefixSizes: PrefixSizes;
@@ -362,6 +220,52 @@ export interface Store {
    * and its caller gets an error.
    */
   close(options?: { readonly isProcessEnding: boolean }): Promise<void>;
+}
+
+/** The database file, and its space on the disk. */
+export interface StoreFile {
+  /**
+   * Makes the applied transactions durable in the database file. It may run concurrently with `apply`.
+   * @param isUnderLoad returns whether another large transaction will follow soon. The store then keeps its
+   * temporary disk space for that transaction.
+   * @returns the log position through which the table is durable, or undefined if a reader blocked the
+   * checkpoint.
+   */
+  checkpoint(isUnderLoad?: () => boolean): Promise<LogPoint | undefined>;
+
+  /**
+   * The lock of another process that has blocked the last `apply` or the last checkpoints. The store's own
+   * reads never count. An `apply` that has failed on the write lock may be repeated.
+   */
+  readonly foreignLock?: ForeignLock | undefined;
+
+  /** Returns how many bytes of the database file are in use. A snapshot has about this size. */
+  sizeBytes(): number;
+
+  /** Returns how many bytes of the database file are free because rows were deleted. */
+  unusedBytes(): number;
+
+  /** Returns how many bytes the next checkpoint will add to the database file. */
+  growthBytes(): number;
+
+  /**
+   * The disk space that will be free once the next checkpoint has extended the database file. It is measured
+   * after each transaction.
+   */
+  readonly freeBytes: number;
+
+  /**
+   * Whether the database file shrinks when rows are deleted. A file that does not shrink can be converted
+   * with `vacuum`.
+   */
+  readonly givesSpaceBack: boolean;
+
+  /**
+   * Rewrites the database file without its unused space, so that it shrinks from then on. This renumbers the
+   * rows, so call it only directly after the store has opened. A failure or a crash leaves the table unchanged.
+   * @throws ShiplogError `store-failed` or `disk-full`.
+   */
+  vacuum(): Promise<void>;
 }
 
 /** A value that the log's renewals leave out. See renewed-values.ts. */

@@ -28,7 +28,7 @@ import type { GroupCommit } from '../group-commit.ts';
 import { type GuardedOutcome, commitGuarded } from '../guarded-commit.ts';
 
 export interface EvictionDependencies {
-  readonly store: Pick<Store, 'evictionSlice'>;
+  readonly store: Pick<Store, 'scan'>;
   readonly table: Pick<
     VisibleTable,
     'visible' | 'applied' | 'unappliedBytes' | 'keepBacklogShort' | 'appliedThrough' | 'hasChanged' | 'nowMs'
@@ -131,7 +131,7 @@ export class EvictionPass {
     for (let bounds = boundsOf({ prefix }); ;) {
       signal.throwIfAborted();
       const foundAtLsn = table.applied.lsn;
-      const slice = await store.evictionSlice({
+      const slice = await store.scan('evictionSlice', {
         bounds,
         nowMs: table.nowMs(),
         evictsAll,

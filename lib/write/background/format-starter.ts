@@ -1,10 +1,8 @@
 /**
  * Begins the format `expiryBuckets` in a cluster that has been allowed it from its start (see protocol/format-gate).
  *
- * It waits until the table has expiry times and some size. A smaller table gains nothing, and earlier releases can
- * still open it. At this size, building the new index takes a fraction of a second.
+ * It waits until the table has expiry times and some size. Until then, earlier releases can still open it.
  */
-import { MIB } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { type Random, randomId } from '../../env/random.ts';
@@ -12,6 +10,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import { upgradeRequest } from '../../protocol/format-gate.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { Store } from '../../storage/table/store.ts';
+import { thresholds } from '../../storage/table/thresholds.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { BackgroundTask, type PlannedPass } from './background-task.ts';
@@ -28,7 +27,6 @@ export interface FormatStarterOptions {
   readonly admit: () => boolean;
 }
 
-const TABLE_BYTES_MIN = 16 * MIB;
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 60_000;
 
@@ -52,7 +50,7 @@ export class FormatStarter extends BackgroundTask {
     const { table, store, isWritable, admit } = this.#options;
     const isWanted =
       table.writeLevel >= WRITE_KINDS.expiry.level && table.writeLevel < WRITE_KINDS.expiryBuckets.level;
-    if (isWanted && isWritable() && store.sizeBytes() >= TABLE_BYTES_MIN && admit()) {
+    if (isWanted && isWritable() && store.sizeBytes() >= thresholds.expiryBucketsBytes && admit()) {
       return { pauseMs: this.#pauseMs, meetsTicks: false, run: () => this.#logUpgradeRecord() };
     }
     this.#failureLog.end();

@@ -20,7 +20,8 @@ import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Counter } from '../../env/observe/metrics.ts';
 import type { Committer } from '../../storage/committer.ts';
-import type { KeyPage, Store } from '../../storage/table/store.ts';
+import type { KeyPage } from '../../storage/table/scans.ts';
+import type { Store } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
@@ -28,7 +29,7 @@ import { BackgroundTask, type PlannedPass } from './background-task.ts';
 import { PagedRoots } from './paged-roots.ts';
 
 export interface PageSweeperOptions {
-  readonly store: Pick<Store, 'hasHadPages' | 'keyPage'>;
+  readonly store: Pick<Store, 'hasHadPages' | 'scan'>;
   readonly table: Pick<VisibleTable, 'visible' | 'applied' | 'storedRow' | 'hasChanged'>;
   readonly committer: Pick<Committer, 'onCommitted'>;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
@@ -170,7 +171,7 @@ export class PageSweeper extends BackgroundTask {
   }
 
   #listPages(bounds: KeyBounds, delimiter?: string): Promise<KeyPage> {
-    return this.#options.store.keyPage({
+    return this.#options.store.scan('keyPage', {
       bounds,
       pages: 'only',
       nowMs: undefined,

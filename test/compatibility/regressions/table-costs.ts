@@ -1,7 +1,7 @@
 /** Measures two costs of a node's table that no single call of a workload shows. */
 import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
-import { EXPIRY_BUCKET_MS } from '../../../lib/storage/sqlite/schema.ts';
+import { EXPIRY_BUCKET_MS } from '../../../lib/storage/table/expiry-schedule.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 
 export interface TableCosts {

@@ -196,7 +196,7 @@ describe('a node without data beside an archived cluster', () => {
       );
       for await (const batch of new ArchiveReader(source).replay(plan)) await table.apply([batch]);
       await table.exportSnapshot(databasePath);
-      return { ...table.applied, wallMs: 0, rowCount: await table.countRows() };
+      return { ...table.applied, wallMs: 0, rowCount: await table.scan('countRows', undefined) };
     });
     return { ...restored, warnings: [] };
   };

@@ -5,6 +5,7 @@ import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { del, put } from '../../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+import type { KeyPageRequest } from '../../../lib/storage/table/scans.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
 
@@ -12,11 +13,11 @@ describe('the census of queues', () => {
   let cluster: MemoryCluster;
   let primary: Machine;
   let replica: Machine;
-  let pages: SinonSpiedMember<MemoryStore['keyPage']>;
+  let pages: SinonSpiedMember<MemoryStore['scan']>;
 
   beforeEach(async () => {
     ({ cluster, primary, replica } = await MemoryCluster.pair());
-    pages = spy(MemoryStore.prototype, 'keyPage');
+    pages = spy(MemoryStore.prototype, 'scan');
   });
   afterEach(async () => {
     pages.restore();
@@ -53,7 +54,9 @@ describe('the census of queues', () => {
     for (const machine of [primary, replica]) {
       expect(await lengths('a/', machine)).to.deep.equal(['a/new 3', 'a/old 1']);
     }
-    expect(pages.getCalls().filter(({ args }) => args[0].detail === 'type')).to.deep.equal([]);
+    expect(
+      pages.args.filter(([, request]) => (request as KeyPageRequest | undefined)?.detail === 'type'),
+    ).to.deep.equal([]);
   });
 
   it('shows a queue that was emptied between two questions, and forgets it after five minutes', async () => {

@@ -21,8 +21,8 @@ describe('the thread that counts keys', () => {
     const call = sandbox.spy(StoreThread.prototype, 'call');
     const range = { bounds: boundsOf({}), nowMs: undefined };
     const page = { limit: 1, detail: 'key', isReverse: false, delimiter: undefined, bytesMax: 0 } as const;
-    expect((await fixture.store.countKeys(range)).count).to.equal(1_000);
-    await fixture.store.keyPage({ ...range, ...page, prefix: '' });
+    expect((await fixture.store.scan('countKeys', range)).count).to.equal(1_000);
+    await fixture.store.scan('keyPage', { ...range, ...page, prefix: '' });
     return new Set(call.thisValues).size;
   }
 

@@ -80,7 +80,9 @@ describe('the index of expiry buckets (slow)', () => {
         bytesMax: 0,
         prefix: '',
       } as const;
-      return (await store.keyPage({ bounds: boundsOf({}), nowMs, ...page })).entries.map(({ key }) => key);
+      return (await store.scan('keyPage', { bounds: boundsOf({}), nowMs, ...page })).entries.map(
+        ({ key }) => key,
+      );
     };
     await store.apply([log.write(UPGRADE, put('a', 'v', nowMs), put('b', 'v', nowMs + 1), put('c', 'v'))]);
     expect(await list(9)).to.deep.equal(['b', 'c', 'late']);
@@ -88,7 +90,7 @@ describe('the index of expiry buckets (slow)', () => {
       log.write(...Array.from({ length: 500 }, (_, index) => put(`z${index}`, 'v', nowMs + 1))),
     ]);
     expect(await list(3)).to.deep.equal(['b', 'c', 'late']);
-    expect((await store.countKeys({ bounds: boundsOf({}), nowMs })).count).to.equal(503);
+    expect((await store.scan('countKeys', { bounds: boundsOf({}), nowMs })).count).to.equal(503);
   });
 
   it('keeps its format at the first page of a collection', async () => {

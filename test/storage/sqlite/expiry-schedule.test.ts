@@ -1,10 +1,12 @@
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { readBucketSlice, readDueRows } from '../../../lib/storage/sqlite/expiry-reads.ts';
-import { ExpirySchedule } from '../../../lib/storage/sqlite/expiry-schedule.ts';
-import { EXPIRY_BUCKET_MS, allowGatedFormats, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { readBucketSlice } from '../../../lib/storage/sqlite/expiry-reads.ts';
+import { EXPIRY_BUCKET_MS, ExpirySchedule } from '../../../lib/storage/table/expiry-schedule.ts';
+import { allowGatedFormats, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import type { BucketSliceRequest, Scanner } from '../../../lib/storage/table/scans.ts';
 import { rejectionOf } from '../../env/rejection.ts';
+import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const START_MS = 1_000 * EXPIRY_BUCKET_MS;
@@ -20,16 +22,13 @@ class ScheduledTable {
   constructor(entriesMax?: number) {
     createSchema(this.#database, TEST_CLUSTER_ID);
     allowGatedFormats(this.#database, 13);
-    const reads = {
-      bucketSlice: async (request: Parameters<typeof readBucketSlice>[1]) => {
-        if (this.failingRead === 'bucketSlice') throw new Error('the disk fails');
-        const slice = readBucketSlice(this.#database, { ...request, countMax: 3 });
+    const reads: Scanner = {
+      scan: async (name, request) => {
+        if (this.failingRead === name) throw new Error('the disk fails');
+        if (name !== 'bucketSlice') return scannerOf(this.#database).scan(name, request);
+        const slice = readBucketSlice(this.#database, { ...(request as BucketSliceRequest), countMax: 3 });
         this.scannedCount += slice.deadlines.length / 2;
-        return slice;
-      },
-      dueRows: async (request: Parameters<typeof readDueRows>[1]) => {
-        if (this.failingRead === 'dueRows') throw new Error('the disk fails');
-        return readDueRows(this.#database, request);
+        return slice as never;
       },
     };
     this.schedule = new ExpirySchedule(reads, entriesMax);

@@ -9,7 +9,7 @@ import {
   allowPages,
   createSchema,
 } from '../../../lib/storage/sqlite/schema.ts';
-import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/store.ts';
+import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/scans.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const NOW_MS = 1_000;

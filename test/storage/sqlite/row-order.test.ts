@@ -4,29 +4,23 @@ import * as fc from 'fast-check';
 import { boundsOf } from '../../../lib/protocol/key-range.ts';
 import { PAGE_ID_LENGTH, PAGE_MARK } from '../../../lib/protocol/pages.ts';
 import { readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
-import {
-  type RowOrderReads,
-  keysInRowOrder,
-  readKeysOfRows,
-  readRowIds,
-} from '../../../lib/storage/sqlite/row-order.ts';
+import { keysInRowOrder } from '../../../lib/storage/table/row-order.ts';
+import type { Scanner } from '../../../lib/storage/table/scans.ts';
 import { allowPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const NOW_MS = 100;
 
 function newTable(): {
   database: SqliteDatabase.Database;
-  reads: RowOrderReads;
+  reads: Scanner;
   insert: SqliteDatabase.Statement;
 } {
   const database = new SqliteDatabase(':memory:');
   createSchema(database, TEST_CLUSTER_ID);
   allowPages(database);
-  const reads: RowOrderReads = {
-    rowIds: async (request) => readRowIds(database, request),
-    keysOfRows: async (request) => readKeysOfRows(database, request),
-  };
+  const reads = scannerOf(database);
   const insert = database.prepare(
     "INSERT OR IGNORE INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', ?, ?)",
   );

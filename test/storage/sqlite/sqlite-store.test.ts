@@ -107,7 +107,7 @@ describe('SqliteStore', () => {
       ),
     );
     await store.apply([...batches, log.write(put(keyOf(0), 'again'), del(keyOf(1)))]);
-    expect(await store.countRows()).to.equal(259_999);
+    expect(await store.scan('countRows', undefined)).to.equal(259_999);
     expect(store.get(keyOf(0))).to.deep.equal(row('again', 260_001));
     expect(store.get(keyOf(1))).to.equal(undefined);
     expect(store.get(keyOf(123_456))).to.deep.equal(row('12', 123_457));
@@ -776,7 +776,9 @@ describe('SqliteStore', () => {
     const error = await thread.call('apply', null as never).catch((reason: unknown) => reason);
     expect(isShiplogError(error, 'store-failed')).to.equal(true);
     await thread.close();
-    const after = await thread.call('countRows', undefined).catch((reason: unknown) => reason);
+    const after = await thread
+      .call('scan', { name: 'countRows', request: undefined })
+      .catch((reason: unknown) => reason);
     expect(isShiplogError(after, 'store-failed')).to.equal(true);
   });
 
@@ -787,7 +789,9 @@ describe('SqliteStore', () => {
       void worker.terminate();
     });
     const thread = new StoreThread('export');
-    const error = await thread.call('countRows', undefined).catch((reason: unknown) => reason);
+    const error = await thread
+      .call('scan', { name: 'countRows', request: undefined })
+      .catch((reason: unknown) => reason);
     await thread.close();
     expect((error as Error).message).to.equal(
       "the store's export thread crashed: Cannot find package 'better-sqlite3'",

@@ -8,13 +8,8 @@ import { type KeyDetail, boundsOf, foldedKey } from '../../../lib/protocol/key-r
 import type { KeyedRow, StoredRow } from '../../../lib/protocol/row.ts';
 import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
 import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
-import type {
-  KeyPage,
-  KeyPageRequest,
-  RowsCheck,
-  Store,
-  TableCopy,
-} from '../../../lib/storage/table/store.ts';
+import type { KeyPage, KeyPageRequest } from '../../../lib/storage/table/scans.ts';
+import type { RowsCheck, Store, TableCopy } from '../../../lib/storage/table/store.ts';
 import { answer, del, LogWriter, put, row, storedOf, testEpoch } from '../../support/log-writer.ts';
 import { digestOf, rollingDigestOf } from '../../support/memory-store.ts';
 import { BINARY, EVERY_BYTE } from '../../support/binary-values.ts';
@@ -52,7 +47,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(store.applied).to.include({ clusterId: TEST_CLUSTER_ID, lsn: 0, chain: 0 });
       expect(store.applied.history.epochs).to.deep.equal([]);
       expect(store.get('key')).to.equal(undefined);
-      expect(await store.countRows()).to.equal(0);
+      expect(await store.scan('countRows', undefined)).to.equal(0);
     });
 
     it('offers no list or stream without a deadline for eviction', async () => {
@@ -61,7 +56,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       );
       await store.apply([log.beginEpoch(1), log.write(...puts)]);
       const terms = { nowMs: 0, evictsAll: true, sparedTtlMs: 0, victimsThroughLsn: 9 };
-      const { victims } = await store.evictionSlice({ bounds: boundsOf({}), ...terms });
+      const { victims } = await store.scan('evictionSlice', { bounds: boundsOf({}), ...terms });
       expect(victims.map(({ key }) => key)).to.deep.equal(['set']);
     });
 
@@ -75,7 +70,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(store.get('b')).to.deep.equal(row('2', 3));
       expect([store.has('a'), store.has('c')]).to.deep.equal([true, false]);
       expect(store.applied).to.include({ lsn: 4, chain: log.chain });
-      expect(await store.countRows()).to.equal(2);
+      expect(await store.scan('countRows', undefined)).to.equal(2);
     });
 
     it('sums up the bytes of live keys by folder', async () => {
@@ -90,7 +85,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         ),
       ]);
       const request = { bounds: boundsOf({ prefix: 'a:' }), prefix: 'a:', delimiter: '::', nowMs: 10 };
-      expect(await store.usageSlice(request)).to.deep.equal({
+      expect(await store.scan('usageSlice', request)).to.deep.equal({
         folders: [{ prefix: 'a:b::', keys: 2, bytes: 18, permanentKeys: 1, permanentBytes: 10 }],
         direct: { keys: 1, bytes: 3, permanentKeys: 1, permanentBytes: 3 },
         largestKeys: [
@@ -179,7 +174,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       const whole = { bounds: boundsOf({}), nowMs: 0, pages: 'hidden' } as const;
       const listed = async (more: Partial<KeyPageRequest>): Promise<unknown[]> => {
         const request = { ...whole, limit: 99, detail: 'key', bytesMax: 0, isReverse: false } as const;
-        const { entries, isLast } = await store.keyPage({
+        const { entries, isLast } = await store.scan('keyPage', {
           ...request,
           prefix: '',
           delimiter: undefined,
@@ -195,8 +190,8 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await listed({ isReverse: true })).to.deep.equal([...keys.toReversed(), true]);
       expect(await listed({ delimiter: '/' })).to.deep.equal([...keys.slice(0, 3), 'b/', true]);
       expect(await listed({ pages: 'only', detail: 'position' })).to.deep.equal([...pages, true]);
-      expect(await store.countKeys(whole)).to.include({ count: 4 });
-      expect(await store.countKeys({ ...whole, pages: undefined })).to.include({ count: 13 });
+      expect(await store.scan('countKeys', whole)).to.include({ count: 4 });
+      expect(await store.scan('countKeys', { ...whole, pages: undefined })).to.include({ count: 13 });
       const copy = await fixture.openSnapshot((await store.exportSnapshot(fixture.newPath())).path);
       const found = [copy.writeLevel, copy.hasHadPages];
       await copy.close();
@@ -222,7 +217,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       ).sha256;
       const snapshot = await fixture.openSnapshot(path);
       const copy = await store.copyTable(fixture.newPath());
-      const { entries } = await store.keyPage({
+      const { entries } = await store.scan('keyPage', {
         bounds: boundsOf({}),
         nowMs: undefined,
         isReverse: false,
@@ -281,7 +276,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         });
       }
       expect([ask(store, 'c')?.lsn, ask(copy, 'c')]).to.deep.equal([6, undefined]);
-      expect(await store.countRows()).to.equal(1);
+      expect(await store.scan('countRows', undefined)).to.equal(1);
       await copy.close();
     });
 
@@ -324,7 +319,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       ]);
       for (const key of keys) expect(store.get(key)?.value).to.equal(key);
       expect(store.get('empty')?.value).to.equal('');
-      expect(await store.countRows()).to.equal(keys.length + 1);
+      expect(await store.scan('countRows', undefined)).to.equal(keys.length + 1);
     });
 
     it('keeps long values as text, with the digest of text, wherever short ones end', async () => {
@@ -762,7 +757,12 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
 
       it('tells whether others follow, and the position that it shows', async () => {
         await fill(['b', 'c', 'a']);
-        const first = await store.keyPage({ ...PAGE, bounds: boundsOf({}), limit: 2, detail: 'value' });
+        const first = await store.scan('keyPage', {
+          ...PAGE,
+          bounds: boundsOf({}),
+          limit: 2,
+          detail: 'value',
+        });
         expect(first).to.deep.equal({
           lsn: 4,
           entries: [
@@ -771,7 +771,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
           ],
           isLast: false,
         });
-        const rest = await store.keyPage({ ...PAGE, bounds: boundsOf({ after: 'b' }), limit: 1 });
+        const rest = await store.scan('keyPage', { ...PAGE, bounds: boundsOf({ after: 'b' }), limit: 1 });
         expect(rest).to.deep.equal({
           lsn: 4,
           entries: [{ key: 'c', lsn: 3, expiresAtMs: null }],
@@ -785,7 +785,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
           log.write(put('a', 'x'.repeat(2_000)), put('b', 'y'.repeat(600)), put('c', 'z'.repeat(600))),
         ]);
         const keysAfter = async (after: string): Promise<string> =>
-          (await store.keyPage({ ...PAGE, bounds: boundsOf({ after }), detail: 'value' })).entries
+          (await store.scan('keyPage', { ...PAGE, bounds: boundsOf({ after }), detail: 'value' })).entries
             .map(({ key }) => key)
             .join('');
         expect([await keysAfter(''), await keysAfter('a'), await keysAfter('b')]).to.deep.equal([
@@ -807,7 +807,11 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
           log.beginEpoch(1),
           log.write(...Object.entries(values).map(([key, value]) => put(key, value))),
         ]);
-        const { entries, isLast } = await store.keyPage({ ...PAGE, bounds: boundsOf({}), detail: 'type' });
+        const { entries, isLast } = await store.scan('keyPage', {
+          ...PAGE,
+          bounds: boundsOf({}),
+          detail: 'type',
+        });
         expect(entries).to.deep.equal([
           { key: 'a', lsn: 2, expiresAtMs: null, summary: { type: 'string', bytes: 4 } },
           { key: 'b', lsn: 3, expiresAtMs: null, summary: { type: 'string', bytes: 3 } },
@@ -827,21 +831,20 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
           ),
         ]);
         const range = { bounds: boundsOf({}), nowMs: 1_000 };
-        expect((await store.keyPage({ ...PAGE, ...range })).entries).to.deep.equal([
+        expect((await store.scan('keyPage', { ...PAGE, ...range })).entries).to.deep.equal([
           { key: 'a', lsn: 2, expiresAtMs: null },
           { key: 'c', lsn: 4, expiresAtMs: 1_001 },
         ]);
-        expect((await store.countKeys(range)).count).to.equal(2);
+        expect((await store.scan('countKeys', range)).count).to.equal(2);
       });
 
       it('leave out what was written later', async () => {
         await fill(['b', 'c', 'a']);
         const range = { bounds: boundsOf({}), throughLsn: 3 };
-        expect((await store.keyPage({ ...PAGE, ...range })).entries.map(({ key }) => key)).to.deep.equal([
-          'b',
-          'c',
-        ]);
-        expect((await store.countKeys({ ...range, nowMs: undefined })).count).to.equal(2);
+        expect(
+          (await store.scan('keyPage', { ...PAGE, ...range })).entries.map(({ key }) => key),
+        ).to.deep.equal(['b', 'c']);
+        expect((await store.scan('countKeys', { ...range, nowMs: undefined })).count).to.equal(2);
       });
 
       it('are together what the range has, each once, whatever the keys, the bounds and the direction', async () => {
@@ -880,13 +883,13 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
                 (isReverse ? meant.reverse() : meant).map((key) => foldedKey(key, prefix, delimiter) ?? key),
               ),
             ];
-            expect((await store.countKeys({ bounds: boundsOf(asked), nowMs: undefined })).count).to.equal(
-              meant.length,
-            );
+            expect(
+              (await store.scan('countKeys', { bounds: boundsOf(asked), nowMs: undefined })).count,
+            ).to.equal(meant.length);
             const found: string[] = [];
             for (let page: KeyPage | undefined; page?.isLast !== true;) {
               const after = found.at(-1);
-              page = await store.keyPage({
+              page = await store.scan('keyPage', {
                 ...PAGE,
                 bounds: boundsOf({ ...asked, ...(after !== undefined && { after }) }),
                 isReverse,

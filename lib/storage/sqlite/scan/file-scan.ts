@@ -16,7 +16,6 @@
 import SqliteDatabase from 'better-sqlite3';
 import { closeSync, openSync, statSync } from 'node:fs';
 import { isShiplogError } from '../../../base/errors.ts';
-import { MIB } from '../../../base/limits.ts';
 import { assertSchema } from '../schema.ts';
 import { openUnchecked } from '../sqlite-connection.ts';
 import { BtreePage, OVERFLOW_BYTES, PAGE_NUMBER_BYTES } from './btree-page.ts';
@@ -33,9 +32,6 @@ export interface ScanOptions {
   /** Gives up at a file that a vacuum would shrink by more than this share. */
   readonly slackShareMax?: number;
 }
-
-/** SQLite reads a smaller file in less time than the scan takes to warm up. */
-export const SCANNED_BYTES_MIN = 32 * MIB;
 
 /** These pages take 32 MiB, and are the parents of about a million others. */
 const CACHED_PARENTS_MAX = 8192;

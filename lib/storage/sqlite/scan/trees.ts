@@ -2,7 +2,7 @@
 import type { Database } from 'better-sqlite3';
 import { LIMITS } from '../../../base/limits.ts';
 import { PAGE_MARK, isPageKeyAt } from '../../../protocol/pages.ts';
-import { EXPIRY_BUCKET_MS } from '../schema.ts';
+import { EXPIRY_BUCKET_MS } from '../../table/expiry-schedule.ts';
 import { EntryChecksum } from './entry-checksum.ts';
 import { FIELD_TYPE, type RecordReader } from './record-reader.ts';
 import { ensure } from './unexpected-content.ts';

@@ -10,22 +10,12 @@
  * expires later. A full heap drops its latest entries and lowers the horizon, so a later scan reads them again.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
-import type { DueKey } from '../table/store.ts';
 import { DeadlineHeap } from './deadline-heap.ts';
-import type {
-  BucketCursor,
-  BucketSlice,
-  BucketSliceRequest,
-  DueRow,
-  DueRowsRequest,
-} from './expiry-reads.ts';
-import { EXPIRY_BUCKET_MS } from './schema.ts';
+import type { BucketCursor, Scanner } from './scans.ts';
+import type { DueKey } from './store.ts';
 
-/** A read must see all transactions that have been passed to `noteWritten`. */
-export interface ExpiryReads {
-  bucketSlice(request: BucketSliceRequest): Promise<BucketSlice>;
-  dueRows(request: DueRowsRequest): Promise<readonly DueRow[]>;
-}
+/** A bucket spans about 17 minutes. This is a part of the table's format. */
+export const EXPIRY_BUCKET_MS = 2 ** 20;
 
 /** The heap takes at most 16 MiB. */
 const ENTRIES_MAX = 2 ** 20;
@@ -36,7 +26,7 @@ const SLICE_ROWS = 2_048;
 const RECHECK_MS = 5_000;
 
 export class ExpirySchedule {
-  readonly #reads: ExpiryReads;
+  readonly #store: Scanner;
   readonly #entriesMax: number;
   readonly #heap = new DeadlineHeap();
   /** It first moves when somebody asks for due keys, so a replica schedules nothing. */
@@ -46,8 +36,9 @@ export class ExpirySchedule {
   #scanFailure: { readonly error: unknown } | undefined;
   readonly #scanProgress = new Broadcast();
 
-  constructor(reads: ExpiryReads, entriesMax = ENTRIES_MAX) {
-    this.#reads = reads;
+  /** @param store must show each transaction that has been passed to `noteWritten`. */
+  constructor(store: Scanner, entriesMax = ENTRIES_MAX) {
+    this.#store = store;
     this.#entriesMax = entriesMax;
   }
 
@@ -80,7 +71,7 @@ export class ExpirySchedule {
     const rowIds = [];
     while (rowIds.length < countMax && this.#heap.earliestMs <= untilMs) rowIds.push(this.#heap.pop());
     try {
-      const rows = await this.#reads.dueRows({ rowIds, untilMs });
+      const rows = await this.#store.scan('dueRows', { rowIds, untilMs });
       for (const [rowId] of rows) this.#add(untilMs + RECHECK_MS, rowId);
       return rows.map(([, key, expiresAtMs]) => ({ key, expiresAtMs }));
     } catch (error) {
@@ -110,7 +101,7 @@ export class ExpirySchedule {
       let after: BucketCursor | undefined;
       do {
         const lastBucket = Math.ceil(this.#horizonMs / EXPIRY_BUCKET_MS) - 1;
-        const { deadlines, next } = await this.#reads.bucketSlice({
+        const { deadlines, next } = await this.#store.scan('bucketSlice', {
           after,
           lastBucket,
           countMax: SLICE_ROWS,

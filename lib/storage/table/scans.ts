@@ -1,0 +1,142 @@
+/**
+ * The queries that read many rows of the table. Each is one short read of one state, which includes everything applied
+ * so far. A new one needs an entry here, in sqlite/sqlite-scans.ts, and in the tests' `MemoryStore`.
+ */
+import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
+import type { ValueSummary } from '../../protocol/value-summary.ts';
+import type { Value } from '../../protocol/value.ts';
+import type { EvictionSlice, EvictionSliceRequest } from './eviction-slice.ts';
+import type { RowUsageRequest, RowUsageSlice } from './row-usage.ts';
+import type { UsageSlice, UsageSliceRequest } from './usage-slice.ts';
+
+export interface Scans {
+  /** Lists one page of keys in byte order. */
+  keyPage(request: KeyPageRequest): KeyPage;
+  countKeys(range: ListedRange): { readonly lsn: number; readonly count: number };
+  /** Counts all rows, also expired ones and pages. */
+  countRows(request: undefined): number;
+  /** Sums up the first rows of a range by folder. */
+  usageSlice(request: UsageSliceRequest): UsageSlice;
+  /** Works like `usageSlice` in row order. Returns undefined in place of the first slice if key order is faster. */
+  rowUsageSlice(request: RowUsageRequest): RowUsageSlice | undefined;
+  /** Judges the first rows of a range for eviction. */
+  evictionSlice(request: EvictionSliceRequest): EvictionSlice;
+  rowIds(request: RowIdsRequest): RowIds;
+  /** A key outside the range may have taken one of these row ids since. Its LSN is above `throughLsn`. */
+  keysOfRows(request: KeysOfRowsRequest): KeysOfRows;
+  /** Reads the next entries of one bucket. The table must have the index of expiry buckets. */
+  bucketSlice(request: BucketSliceRequest): BucketSlice;
+  /** Returns those of the rows that still exist, and expire at or before `untilMs`. The earliest comes first. */
+  dueRows(request: DueRowsRequest): readonly DueRow[];
+}
+
+export type ScanName = keyof Scans;
+export type ScanRequest<Name extends ScanName> = Parameters<Scans[Name]>[0];
+export type ScanResult<Name extends ScanName> = ReturnType<Scans[Name]>;
+
+export interface Scanner {
+  /** @throws ShiplogError `store-failed`. */
+  scan<Name extends ScanName>(name: Name, request: ScanRequest<Name>): Promise<ScanResult<Name>>;
+}
+
+/** A range of keys to list or count. */
+export interface ListedRange {
+  readonly bounds: KeyBounds;
+  /**
+   * The current time, used to leave out expired keys. It is undefined if no key in the table has an expiry
+   * time.
+   */
+  readonly nowMs: number | undefined;
+  /** Keys that were last written after this LSN are left out. */
+  readonly throughLsn?: number | undefined;
+  /** These keys, which must be within `bounds`, are left out. */
+  readonly exceptKeys?: ReadonlySet<string>;
+  /** What becomes of the pages of large values (see `protocol/pages`). By default, they count as any other key. */
+  readonly pages?: 'hidden' | 'only' | undefined;
+}
+
+export interface KeyPageRequest extends ListedRange {
+  readonly isReverse: boolean;
+  /** The maximum number of entries in the page. */
+  readonly limit: number;
+  readonly detail: KeyDetail;
+  /** The maximum total size of the page's values, also of those that it only summarizes. A page of one entry may exceed it. */
+  readonly bytesMax: number;
+  /**
+   * `prefix` and `delimiter` group keys like directories. Keys that are equal up to the first delimiter after
+   * the prefix are listed as one entry. Without a delimiter, `prefix` is unused.
+   *
+   * For example, with the prefix `a/` and the delimiter `/`, the keys `a/b/1` and `a/b/2` are listed as
+   * `a/b/`.
+   */
+  readonly prefix: string;
+  readonly delimiter: string | undefined;
+}
+
+export interface ListedKey {
+  readonly key: string;
+  readonly lsn?: number;
+  readonly expiresAtMs?: number | null;
+  readonly value?: Value;
+  readonly summary?: ValueSummary;
+  /** If true, this entry stands for all keys that start with `key`, like a directory in a file listing. */
+  readonly isFolded?: true;
+}
+
+export interface KeyPage {
+  /** The LSN of the table state that the page was read from. */
+  readonly lsn: number;
+  readonly entries: readonly ListedKey[];
+  /** True if this is the last page of the listing. */
+  readonly isLast: boolean;
+}
+
+export interface RowIdsRequest {
+  readonly bounds: KeyBounds;
+  readonly countMax: number;
+}
+
+export interface RowIds {
+  /** The ids of the range's first keys, sorted by id. */
+  readonly rowIds: Float64Array;
+  /** The part of the range that is left, if any. */
+  readonly rest: KeyBounds | undefined;
+}
+
+export interface KeysOfRowsRequest {
+  readonly nowMs: number | undefined;
+  readonly throughLsn: number;
+  readonly rowIds: readonly number[];
+}
+
+export interface KeysOfRows {
+  readonly lsn: number;
+  readonly keys: readonly string[];
+}
+
+/** A place in the index of expiry buckets. */
+export interface BucketCursor {
+  readonly bucket: number;
+  readonly lsn: number;
+}
+
+export interface BucketSliceRequest {
+  /** Undefined at the beginning of the index. */
+  readonly after: BucketCursor | undefined;
+  readonly lastBucket: number;
+  readonly countMax: number;
+}
+
+export interface BucketSlice {
+  /** The expiry time and the row id of each row, in turn. */
+  readonly deadlines: readonly number[];
+  /** Undefined if no rows are left through `lastBucket`. */
+  readonly next: BucketCursor | undefined;
+}
+
+export interface DueRowsRequest {
+  readonly rowIds: readonly number[];
+  readonly untilMs: number;
+}
+
+export type DueRow = readonly [rowId: number, key: string, expiresAtMs: number];

@@ -1,0 +1,34 @@
+/**
+ * The sizes from which a table takes the paths for large tables. Both paths give the same answers.
+ *
+ * Tests can't afford tables of these sizes in each round, so they lower the thresholds. A variable does that for a
+ * whole process, with its threads. It is no option of a node.
+ */
+import { MIB } from '../../base/limits.ts';
+
+export const LOW_THRESHOLDS_VARIABLE = 'TEST_LOW_THRESHOLDS';
+
+const USUAL = {
+  /** A smaller table gains nothing from expiry buckets. At this size, building them takes a fraction of a second. */
+  expiryBucketsBytes: 16 * MIB,
+  /** The rows of a larger table may be on the disk, so a thread reads those that expire. It costs 16 MiB. */
+  expiryThreadBytes: 64 * MIB,
+  /** A larger table gets a thread for counting keys, because listings could wait for seconds behind a count. */
+  countingThreadBytes: 256 * MIB,
+  /** SQLite checks or vacuums a smaller file in less time than the file scan takes to warm up. */
+  fileScanBytes: 32 * MIB,
+  /** A range delete finds this many keys with one query in key order, and the rest in row order. */
+  rowOrderKeys: 1_024,
+};
+
+export type TableThresholds = Readonly<typeof USUAL>;
+
+const LOW: TableThresholds = {
+  expiryBucketsBytes: 0,
+  expiryThreadBytes: 0,
+  countingThreadBytes: 0,
+  fileScanBytes: 0,
+  rowOrderKeys: 0,
+};
+
+export const thresholds: TableThresholds = process.env[LOW_THRESHOLDS_VARIABLE] === undefined ? USUAL : LOW;
