@@ -2,54 +2,66 @@
  * Sorts a long log by key, and merges it with a snapshot. The table can then be written once, in order. A replay
  * would rewrite pages all over the indexes in each transaction, and cost more for each key as the table grows.
  *
- * This is an external merge sort. Each part of the log that fits into memory becomes a run, which has only the
+ * Each part of the log that fits into memory becomes a run of an external sort. A run has only the
  * last write of each key. If that is a renewal, the last put before it stays too.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
+import { ExternalSort } from '../../env/sort/external-sort.ts';
+import type { RunFile } from '../../env/sort/run-file.ts';
+import type { SortedRecord } from '../../env/sort/run.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import { type LoggedIdempotencyRecord, idempotencyRecordAt } from '../../storage/sqlite/idempotency-table.ts';
 import type { LoadedRecords, LoadedRow, LoadedState } from '../../storage/sqlite/table-loader.ts';
+import { RECORD_KIND, addRowRecord, readRowRecord } from '../../storage/table/row-record.ts';
 import { stateAfter } from '../../storage/table/state-after.ts';
-import type { LoggedOperation, RunEntry, RunFile, RunReader } from './run-file.ts';
 
 const RUN_BYTES = 48 * MIB;
 /** About this much memory goes to each operation of a run, besides its bytes. */
 const OPERATION_OVERHEAD_BYTES = 160;
-/** Rows and idempotency records go to the table in groups of about this size. */
+/** Rows go to the table in groups of about this size. */
 const GROUP_BYTES = 256 * 1024;
+/** An idempotency record is stored behind its LSN and its run's time, both as f64. */
+const RECORD_HEAD = { wallMsAt: 8, bytes: 16 };
+
+type Groups = AsyncIterator<readonly SortedRecord[], void>;
+
+interface LoggedOperation {
+  readonly lsn: number;
+  readonly payload: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
 
 interface Write extends LoggedOperation {
   /** The last put of the key in this run, if this write is not one. */
   readonly earlierPut: Write | undefined;
-  readonly kind: 'put' | 'renew' | 'delete';
+  readonly kind: number;
 }
 
-interface Run {
-  readonly reader: RunReader;
-  /** Later runs have higher numbers. */
-  readonly number: number;
-}
-
-export class SortedLog {
+export class SortedLog implements AsyncDisposable {
   /** The state after the added batches. */
   state: LoadedState;
   /** The time of the last batch. */
   lastWallMs: number | undefined;
-  readonly #file: RunFile;
+  readonly #sortedWrites: ExternalSort;
+  /** All these records have the same key, and so keep the log's order. */
+  readonly #storedRecords: ExternalSort;
   readonly #runBytes: number;
+  /** The keys are in Latin-1, as the sort takes them. */
   #writes = new Map<string, Write>();
   #records: LoggedOperation[] = [];
   #gatheredBytes = 0;
-  /** The runs that have writes left. The one with the next write is last. */
-  readonly #runs: Run[] = [];
-  readonly #recordRuns: { readonly reader: RunReader; readonly wallMs: number }[] = [];
+  /** The merge's current group of writes, and the index of its next write. */
+  #group: readonly SortedRecord[] = [];
+  #groupIndex = 0;
   #orphanLsn: number | undefined;
 
-  constructor(file: RunFile, snapshot: LoadedState, runBytes = RUN_BYTES) {
-    this.#file = file;
+  constructor(createFile: () => Promise<RunFile>, snapshot: LoadedState, runBytes = RUN_BYTES) {
+    this.#sortedWrites = new ExternalSort(createFile);
+    this.#storedRecords = new ExternalSort(createFile);
     this.state = snapshot;
     this.#runBytes = runBytes;
   }
@@ -67,12 +79,12 @@ export class SortedLog {
       if (cursor.isData) {
         const key = payload.toString('latin1', keyStart, valueStart);
         const kind = kindOf(cursor);
-        const earlier = kind === 'put' ? undefined : this.#writes.get(key);
-        const earlierPut = earlier?.kind === 'put' ? earlier : earlier?.earlierPut;
-        this.#writes.set(key, { key, lsn, payload, start, end, kind, earlierPut });
+        const earlier = cursor.isPut ? undefined : this.#writes.get(key);
+        const earlierPut = earlier !== undefined && isPut(earlier) ? earlier : earlier?.earlierPut;
+        this.#writes.set(key, { lsn, payload, start, end, kind, earlierPut });
         if (cursor.isPagePut) writeLevel = Math.max(writeLevel, WRITE_KINDS.pages.level);
       } else if (cursor.isIdempotencyRecord) {
-        this.#records.push({ key: '', lsn, payload, start, end });
+        this.#records.push({ lsn, payload, start, end });
         writeLevel = Math.max(writeLevel, cursor.upgradeLevel ?? 0);
       }
       this.#gatheredBytes += end - start + OPERATION_OVERHEAD_BYTES;
@@ -83,19 +95,22 @@ export class SortedLog {
 
   /** Writes the batches that were added since the last call. */
   async endRun(): Promise<void> {
-    const sorted: Write[] = [];
-    for (const key of [...this.#writes.keys()].sort()) {
-      const write = this.#writes.get(key)!;
-      if (write.kind === 'renew' && write.earlierPut !== undefined) sorted.push(write.earlierPut);
-      sorted.push(write);
+    for (const [key, write] of this.#writes) {
+      const { kind, earlierPut } = write;
+      if (kind === RECORD_KIND.renewal && earlierPut !== undefined) this.#sort(key, earlierPut);
+      this.#sort(key, write);
     }
-    this.#enqueue({ reader: await this.#file.append(sorted), number: this.#recordRuns.length });
-    if (this.lastWallMs !== undefined) {
-      this.#recordRuns.push({ reader: await this.#file.append(this.#records), wallMs: this.lastWallMs });
+    const head = Buffer.alloc(RECORD_HEAD.bytes);
+    for (const { lsn, payload, start, end } of this.#records) {
+      head.writeDoubleLE(lsn);
+      head.writeDoubleLE(this.lastWallMs!, RECORD_HEAD.wallMsAt);
+      this.#storedRecords.add('', head, payload.subarray(start, end));
     }
     this.#writes = new Map();
     this.#records = [];
     this.#gatheredBytes = 0;
+    await this.#sortedWrites.spill();
+    await this.#storedRecords.spill();
   }
 
   /**
@@ -106,29 +121,39 @@ export class SortedLog {
     snapshot: AsyncIterable<readonly LoadedRow[]>,
     signal: AbortSignal,
   ): AsyncGenerator<readonly LoadedRow[]> {
-    for await (const rows of snapshot) yield* this.#merge(rows, signal);
-    yield* this.#merge([undefined], signal);
+    const groups = this.#sortedWrites.sorted();
+    await this.#takeGroup(groups);
+    for await (const rows of snapshot) yield* this.#merge(rows, groups, signal);
+    yield* this.#merge([undefined], groups, signal);
     // This comes last, because damage to the snapshot would explain it, and an earlier snapshot may then serve.
     if (this.#orphanLsn !== undefined) throw orphanRenewal(this.#orphanLsn);
   }
 
   /** Yields the idempotency records in log order. */
   async *records(): AsyncGenerator<LoadedRecords> {
-    for (const { reader, wallMs } of this.#recordRuns) {
-      while (reader.key !== undefined) {
-        const records: LoggedIdempotencyRecord[] = [];
-        for (await reader.load(); reader.entry !== undefined; reader.advance()) {
-          const { bytes, cursor, lsn } = reader.entry;
-          records.push(idempotencyRecordAt(bytes, cursor, lsn));
-        }
-        yield { records, wallMs };
-      }
+    for await (const group of this.#storedRecords.sorted()) {
+      const byTime = Map.groupBy(group, ({ bytes, valueStart }) =>
+        bytes.readDoubleLE(valueStart + RECORD_HEAD.wallMsAt),
+      );
+      for (const [wallMs, records] of byTime) yield { records: records.map(idempotencyRecordOf), wallMs };
     }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([this.#sortedWrites.clear(), this.#storedRecords.clear()]);
+  }
+
+  #sort(key: string, { kind, lsn, payload, start }: Write): void {
+    const cursor = new OperationCursor(payload, start);
+    cursor.next();
+    const value = payload.subarray(cursor.isPut ? cursor.valueStart : cursor.end, cursor.end);
+    addRowRecord(this.#sortedWrites, key, { kind, lsn, expiresAtMs: cursor.expiresAtMs, value });
   }
 
   /** Merges rows with the writes up to their last key. Undefined stands for a row behind all keys. */
   async *#merge(
     rows: readonly (LoadedRow | undefined)[],
+    groups: Groups,
     signal: AbortSignal,
   ): AsyncGenerator<readonly LoadedRow[]> {
     let merged: LoadedRow[] = [];
@@ -141,10 +166,9 @@ export class SortedLog {
       let row = isRowNext ? rows[index] : undefined;
       if (isRowNext) index += 1;
       while (key !== undefined && this.#nextKey === key) {
-        const run = this.#runs.pop()!;
-        row = this.#rowAfter(row, run.reader.entry ?? (await run.reader.load()));
-        run.reader.advance();
-        this.#enqueue(run);
+        row = this.#rowAfter(row, this.#group[this.#groupIndex]!);
+        this.#groupIndex += 1;
+        if (this.#groupIndex === this.#group.length) await this.#takeGroup(groups);
       }
       if (row === undefined) continue;
       merged.push(row);
@@ -159,31 +183,21 @@ export class SortedLog {
   }
 
   get #nextKey(): string | undefined {
-    return this.#runs.at(-1)?.reader.key;
+    return this.#group[this.#groupIndex]?.key;
   }
 
-  #rowAfter(row: LoadedRow | undefined, { bytes, cursor, lsn }: RunEntry): LoadedRow | undefined {
-    const { keyStart, valueStart, end, expiresAtMs, isBinary } = cursor;
-    if (cursor.isPut) {
-      const key = bytes.subarray(keyStart, valueStart);
-      return { key, value: bytes.subarray(valueStart, end), isBinary, lsn, expiresAtMs };
-    }
-    if (!cursor.isRenewal) return undefined;
+  async #takeGroup(groups: Groups): Promise<void> {
+    this.#group = (await groups.next()).value ?? [];
+    this.#groupIndex = 0;
+  }
+
+  #rowAfter(row: LoadedRow | undefined, record: SortedRecord): LoadedRow | undefined {
+    const write = readRowRecord(record);
+    const { kind, key, value, lsn, expiresAtMs } = write;
+    if (isPut(write)) return { key, value, isBinary: kind === RECORD_KIND.binary, lsn, expiresAtMs };
+    if (kind === RECORD_KIND.delete) return undefined;
     if (row === undefined) this.#orphanLsn ??= lsn;
     return row && { ...row, lsn, expiresAtMs };
-  }
-
-  #enqueue(run: Run): void {
-    const { key } = run.reader;
-    if (key === undefined) return;
-    let [low, high] = [0, this.#runs.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const { reader, number } = this.#runs[middle]!;
-      if (reader.key! > key || (reader.key === key && number > run.number)) low = middle + 1;
-      else high = middle;
-    }
-    this.#runs.splice(low, 0, run);
   }
 }
 
@@ -191,7 +205,17 @@ export function orphanRenewal(lsn: number): ShiplogError {
   return new ShiplogError('archive-damaged', `the log renews a key at LSN ${lsn} that the snapshot lacks`);
 }
 
-function kindOf({ isPut, isRenewal }: OperationCursor): Write['kind'] {
-  if (isPut) return 'put';
-  return isRenewal ? 'renew' : 'delete';
+function kindOf(cursor: OperationCursor): number {
+  if (cursor.isPut) return cursor.isBinary ? RECORD_KIND.binary : RECORD_KIND.text;
+  return cursor.isRenewal ? RECORD_KIND.renewal : RECORD_KIND.delete;
+}
+
+function isPut({ kind }: { readonly kind: number }): boolean {
+  return kind === RECORD_KIND.text || kind === RECORD_KIND.binary;
+}
+
+function idempotencyRecordOf({ bytes, valueStart, end }: SortedRecord): LoggedIdempotencyRecord {
+  const cursor = new OperationCursor(bytes, valueStart + RECORD_HEAD.bytes, end);
+  cursor.next();
+  return idempotencyRecordAt(bytes, cursor, bytes.readDoubleLE(valueStart));
 }

@@ -1,15 +1,14 @@
 /** Writes the table that a restore plan leads to. A short log is replayed, and a long one is sorted first. */
-import { dirname } from 'node:path';
-import { DiskFullError, isDiskFull, isShiplogError } from '../../base/errors.ts';
+import { isDiskFull, isShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
+import { RunFile } from '../../env/sort/run-file.ts';
 import { loadTable } from '../../storage/sqlite/table-loader.ts';
 import type { AppliedState } from '../../storage/table/store.ts';
 import type { ArchiveReader } from '../archive-reader.ts';
 import { totalBytes } from '../object-store.ts';
 import type { RestorePlan } from '../restore-plan.ts';
 import { applyLog, openSnapshotTable } from './restored-table.ts';
-import { RunFile } from './run-file.ts';
 import { SortedLog } from './sorted-log.ts';
 
 /** A log with less than this in the archive takes only a few transactions. */
@@ -61,28 +60,17 @@ export async function writeBySorting(work: TableWork, runBytes?: number): Promis
   const { databasePath, clusterId } = work.target;
   const reader = work.newReader();
   const { lsn, chain, history, writeLevel } = plan.snapshot.manifest;
-  const path = `${databasePath}.runs`;
-  const file = await disk.open(path, { mode: 'create' });
-  try {
-    // An open file stays usable without its name. So nothing is left behind, however the process ends.
-    await disk.remove(path);
-    const runs = new RunFile(file);
-    const log = new SortedLog(runs, { clusterId, lsn, chain, history, writeLevel }, runBytes);
-    for await (const batch of reader.replay(plan)) {
-      log.add(batch);
-      if (!log.isRunFull) continue;
-      await log.endRun();
-      // Other programs may use this disk, so give up well before it is full.
-      if ((await disk.freeBytes(dirname(path))) < 2 * runs.sizeBytes) {
-        throw new DiskFullError(`there is too little room to sort the log in ${dirname(path)}`);
-      }
-    }
-    await log.endRun();
-    const rows = log.mergeWith(reader.rows(plan.snapshot), signal);
-    const rowCount = await loadTable(databasePath, log.state, rows, log.records());
-    const { writeLevel: _, ...state } = log.state;
-    return { state, rowCount, lastWallMs: log.lastWallMs };
-  } finally {
-    await file.close();
+  // Other programs may use this disk, so give up well before it is full.
+  const file = { disk, path: `${databasePath}.runs`, spareBytes: (fileBytes: number) => 2 * fileBytes };
+  const snapshot = { clusterId, lsn, chain, history, writeLevel };
+  await using log = new SortedLog(() => RunFile.create(file), snapshot, runBytes);
+  for await (const batch of reader.replay(plan)) {
+    log.add(batch);
+    if (log.isRunFull) await log.endRun();
   }
+  await log.endRun();
+  const rows = log.mergeWith(reader.rows(plan.snapshot), signal);
+  const rowCount = await loadTable(databasePath, log.state, rows, log.records());
+  const { writeLevel: _, ...state } = log.state;
+  return { state, rowCount, lastWallMs: log.lastWallMs };
 }

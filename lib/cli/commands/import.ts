@@ -35,7 +35,7 @@ import { createUpload, exitOf } from '../connection/node-upload.ts';
 import { isRedisUrl } from '../../redis/import/redis-address.ts';
 import type { RedisImportOptions } from '../redis/redis-import.ts';
 import { noticeSlowdown } from '../../tools/import/sort/notice-slowdown.ts';
-import { scratchDirectoryOf } from '../../tools/import/sort/scratch-file.ts';
+import { scratchDirectoryOf } from '../../tools/import/sort/scratch-sort.ts';
 import { SortedLines } from '../../tools/import/sort/sorted-lines.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../../tools/command-line.ts';
 
@@ -221,7 +221,7 @@ async function importFile(context: CommandContext, file: string, options: Import
   const bytes = file === '-' ? context.stdin : await openFile(disk, file, onProgress);
   const source = new ImportSource({ bytes, file, format, choices: options, skip });
   const directory = scratchDirectoryOf(context.variables, options);
-  using sorted = sort ? new SortedLines({ directory, skip, onSorted, onProgress }) : undefined;
+  await using sorted = sort ? new SortedLines({ directory, skip, onSorted, onProgress }) : undefined;
   const { upload, showRemarks, undoTo } = createUpload(context, options, {
     lines: source.lines(),
     arrange: (lines) => sorted?.chunks(lines) ?? noticeSlowdown(lines, clock, onSlowdown),
@@ -231,7 +231,7 @@ async function importFile(context: CommandContext, file: string, options: Import
     // Close standard input, or an open pipe would keep the process alive.
     if (file === '-') context.stdin.destroy();
   });
-  const { account, error } = sorted?.inputEndOf(uploaded) ?? uploaded;
+  const { account, error } = (await sorted?.inputEndOf(uploaded)) ?? uploaded;
   for (const notice of source.notices.lines) terminal.warn(notice);
   if (error === undefined) {
     const { lines, position } = account;

@@ -17,7 +17,7 @@ import { readCredentialFile } from '../connection/credential-file.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { ImportNotices } from '../../tools/import/import-choices.ts';
 import { type UploadOptions, createUpload, exitOf } from '../connection/node-upload.ts';
-import { type ScratchFlags, scratchDirectoryOf } from '../../tools/import/sort/scratch-file.ts';
+import { type ScratchFlags, scratchDirectoryOf } from '../../tools/import/sort/scratch-sort.ts';
 import { type RedisAddress, parseRedisUrl } from '../../redis/import/redis-address.ts';
 import type { CollectionRules } from '../../redis/import/redis-collections.ts';
 import { RedisError } from '../../redis/import/redis-connection.ts';

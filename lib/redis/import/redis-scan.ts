@@ -1,9 +1,7 @@
 /** Walks through the keys of one Redis server. It sorts all names first, because a node stores keys fastest in order. */
-import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { ImportNotices } from '../../tools/import/import-choices.ts';
-import { ExternalSort, type SortOptions } from '../../tools/import/sort/external-sort.ts';
-import { ScratchError } from '../../tools/import/sort/scratch-file.ts';
+import { ScratchError, ScratchSort, type SortOptions } from '../../tools/import/sort/scratch-sort.ts';
 import { type Bytes, bytesOfText } from '../evaluator/resp/reply.ts';
 import { KeyMapping } from './key-mapping.ts';
 import { addKeyNotice } from './key-notice.ts';
@@ -66,37 +64,36 @@ export async function* sortedNames(
   pages: AsyncIterable<readonly Bytes[]>,
   options: Pick<RedisScanOptions, 'sort' | 'notices'>,
 ): AsyncGenerator<readonly Bytes[], void> {
-  using sort = new ExternalSort(options.sort);
+  await using sort = new ScratchSort(options.sort);
   for await (const names of pages) {
-    for (const name of names) {
-      try {
-        addName(sort, name);
-      } catch (error) {
-        if (!(error instanceof ScratchError)) throw error;
-        // The order only saves time, so a lack of disk space must not end the import.
-        options.notices.addHint(`The keys were sorted in parts, which is slower: ${error.message}.`);
-        yield* pagesOf(distinctNames(sort));
-        sort.clear();
-        addName(sort, name);
-      }
+    for (const name of names) sort.add(name);
+    try {
+      if (sort.isFull) await sort.spill();
+    } catch (error) {
+      if (!(error instanceof ScratchError)) throw error;
+      // The order only saves time, so a lack of disk space must not end the import.
+      options.notices.addHint(`The keys were sorted in parts, which is slower: ${error.message}.`);
+      yield* distinctNames(sort);
+      await sort.clear();
     }
     yield [];
   }
-  yield* pagesOf(distinctNames(sort));
+  yield* distinctNames(sort);
 }
 
-/** The start of a name decides, because a longer one is stored under its hash, or not at all. */
-function addName(sort: ExternalSort, name: Bytes): void {
-  sort.add(name.slice(0, LIMITS.keyBytesMax), Buffer.from(name, 'latin1'));
-}
-
-function* distinctNames(sort: ExternalSort): Generator<Bytes, void> {
+async function* distinctNames(sort: ScratchSort): AsyncGenerator<readonly Bytes[], void> {
+  let page: Bytes[] = [];
   let last: Bytes | undefined;
-  for (const { value } of sort.sorted()) {
-    const name = value.toString('latin1');
-    if (name !== last) yield name;
-    last = name;
+  for await (const records of sort.sorted()) {
+    for (const { key } of records) {
+      if (key === last) continue;
+      last = key;
+      if (page.push(key) < PAGE_KEYS) continue;
+      yield page;
+      page = [];
+    }
   }
+  if (page.length > 0) yield page;
 }
 
 export function* pagesOf(names: Iterable<Bytes>): Generator<readonly Bytes[], void> {

@@ -1,6 +1,6 @@
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { hashOfKey, isSameKey } from '../table/key-hash.ts';
-import { sortRanges } from './sort-ranges.ts';
+import { sortRanges } from '../../base/sort-ranges.ts';
 
 /**
  * Finds the last put or delete of each key in a transaction's payload. The writer can skip the key's earlier

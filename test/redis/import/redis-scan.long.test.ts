@@ -9,7 +9,7 @@ import { parseRedisUrl } from '../../../lib/redis/import/redis-address.ts';
 import type { CollectionRules } from '../../../lib/redis/import/redis-collections.ts';
 import { RedisConnection } from '../../../lib/redis/import/redis-connection.ts';
 import { scanEntries } from '../../../lib/redis/import/redis-scan.ts';
-import type { SortOptions } from '../../../lib/tools/import/sort/external-sort.ts';
+import type { SortOptions } from '../../../lib/tools/import/sort/scratch-sort.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { RedisServer } from '../../support/redis-server.ts';
 import { requires } from '../../support/requires.ts';

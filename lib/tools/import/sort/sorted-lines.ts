@@ -14,7 +14,7 @@ import { LineSplitter } from '../../../base/line-splitter.ts';
 import type { ImportEnd } from '../../../client/admin/import-upload.ts';
 import { ImportLines } from '../../../services/import/import-lines.ts';
 import { isPageKey, splitPageKey } from '../../../protocol/pages.ts';
-import { ExternalSort, type SortOptions } from './external-sort.ts';
+import { ScratchSort, type SortOptions } from './scratch-sort.ts';
 
 export interface SortedLinesOptions extends SortOptions {
   readonly skip: number;
@@ -25,10 +25,13 @@ export interface SortedLinesOptions extends SortOptions {
 
 const CHUNK_BYTES = 256 * KIB;
 const NEWLINE = 0x0a;
+/** In the sort, each line follows its number in the input. */
+const NUMBER_BYTES = 6;
 
-export class SortedLines implements Disposable {
+export class SortedLines implements AsyncDisposable {
   readonly #options: SortedLinesOptions;
-  readonly #sort: ExternalSort;
+  readonly #sort: ScratchSort;
+  readonly #number = Buffer.alloc(NUMBER_BYTES);
   readonly #input: ImportLines;
   #count = 0;
   #sizeBytes = 0;
@@ -38,7 +41,7 @@ export class SortedLines implements Disposable {
 
   constructor(options: SortedLinesOptions) {
     this.#options = options;
-    this.#sort = new ExternalSort(options);
+    this.#sort = new ScratchSort(options);
     this.#input = new ImportLines(options.skip);
   }
 
@@ -64,7 +67,7 @@ export class SortedLines implements Disposable {
     if (this.#isDisposed) return;
     this.#options.onSorted();
     let yieldedBytes = 0;
-    for (const chunk of this.#sortedChunks()) {
+    for await (const chunk of this.#sortedChunks()) {
       yield chunk;
       yieldedBytes += chunk.length;
       this.#options.onProgress(yieldedBytes, this.#sizeBytes);
@@ -75,7 +78,7 @@ export class SortedLines implements Disposable {
    * Restates the end of the upload in lines of the input. A part of the sorted lines is no prefix of the input. So
    * `lines` then stays at `skip`, from which a second import can safely start.
    */
-  inputEndOf({ account, error }: ImportEnd): ImportEnd {
+  async inputEndOf({ account, error }: ImportEnd): Promise<ImportEnd> {
     const { skip } = this.#options;
     if (this.#inputError !== undefined) {
       const line = this.#invalidLine;
@@ -86,7 +89,7 @@ export class SortedLines implements Disposable {
     }
     const isWhole = error === undefined || (account.lines > 0 && account.lines === this.#count);
     const isUntouched = account.lines === 0 && account.isExact && account.uncertainThroughLine === undefined;
-    const line = account.line === undefined ? undefined : this.#inputLineOf(account.line);
+    const line = account.line === undefined ? undefined : await this.#inputLineOf(account.line);
     return {
       account: {
         lines: isWhole ? this.#input.line : skip,
@@ -98,9 +101,9 @@ export class SortedLines implements Disposable {
     };
   }
 
-  [Symbol.dispose](): void {
+  [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true;
-    this.#sort.clear();
+    return this.#sort.clear();
   }
 
   async #read(input: AsyncIterable<Uint8Array>): Promise<void> {
@@ -108,6 +111,7 @@ export class SortedLines implements Disposable {
     for await (const chunk of input) {
       if (this.#isDisposed) return;
       this.#takeAll(splitter.lines(chunk));
+      if (this.#sort.isFull) await this.#sort.spill();
     }
     const rest = splitter.end();
     if (rest !== undefined) this.#takeAll([rest]);
@@ -125,7 +129,8 @@ export class SortedLines implements Disposable {
       for (const line of lines) {
         const key = this.#input.take(line)?.key;
         if (key !== undefined) {
-          this.#sort.add(isPageKey(key) ? splitPageKey(key).rootKey : key, line, number);
+          this.#number.writeUIntLE(number, 0, NUMBER_BYTES);
+          this.#sort.add(bytesOf(isPageKey(key) ? splitPageKey(key).rootKey : key), this.#number, line);
           this.#count += 1;
           this.#sizeBytes += line.length + 1;
         }
@@ -142,27 +147,41 @@ export class SortedLines implements Disposable {
     return atLine(error, line);
   }
 
-  *#sortedChunks(): Generator<Buffer, void> {
+  async *#sortedChunks(): AsyncGenerator<Buffer, void> {
     let chunk = Buffer.alloc(0);
     let filledBytes = 0;
-    for (const { value: line } of this.#sort.sorted()) {
-      if (filledBytes + line.length >= chunk.length) {
-        if (filledBytes > 0) yield chunk.subarray(0, filledBytes);
-        if (this.#isDisposed) return;
-        chunk = Buffer.allocUnsafe(Math.max(CHUNK_BYTES, line.length + 1));
-        filledBytes = 0;
+    for await (const records of this.#sort.sorted()) {
+      for (const { bytes, valueStart, end } of records) {
+        const lineBytes = end - valueStart - NUMBER_BYTES;
+        if (filledBytes + lineBytes >= chunk.length) {
+          if (filledBytes > 0) yield chunk.subarray(0, filledBytes);
+          if (this.#isDisposed) return;
+          chunk = Buffer.allocUnsafe(Math.max(CHUNK_BYTES, lineBytes + 1));
+          filledBytes = 0;
+        }
+        bytes.copy(chunk, filledBytes, end - lineBytes, end);
+        chunk[filledBytes + lineBytes] = NEWLINE;
+        filledBytes += lineBytes + 1;
       }
-      chunk.set(line, filledBytes);
-      chunk[filledBytes + line.length] = NEWLINE;
-      filledBytes += line.length + 1;
     }
     if (filledBytes > 0) yield chunk.subarray(0, filledBytes);
   }
 
   /** Merges the runs again, because a table of all line numbers would grow with the input. */
-  #inputLineOf(sortedLine: number): number | undefined {
-    return this.#sort.sorted().find((_, index) => index + 1 === sortedLine)?.tag;
+  async #inputLineOf(sortedLine: number): Promise<number | undefined> {
+    let index = sortedLine - 1;
+    for await (const records of this.#sort.sorted()) {
+      const record = records[index];
+      if (record !== undefined) return record.bytes.readUIntLE(record.valueStart, NUMBER_BYTES);
+      index -= records.length;
+    }
+    return undefined;
   }
+}
+
+/** An ASCII key needs no encoding for the sort. */
+function bytesOf(key: string): string | Buffer {
+  return Buffer.byteLength(key) === key.length ? key : Buffer.from(key);
 }
 
 function atLine(error: ShiplogError, line: number): ShiplogError {

@@ -3,10 +3,12 @@
  * index fit into one 64-bit integer.
  */
 const BYTES_PER_PASS = 4;
+/** The depth of the last pass, which orders strings that differ only in trailing zero bytes. */
+const BY_LENGTH = -1;
 
 /**
  * Sorts byte strings, and returns their indexes in sorted order. String `i` is `bytes[starts[i], ends[i])`.
- * Strings that differ only in trailing zero bytes count as equal.
+ * Equal strings keep their order.
  *
  * This is a radix sort that starts with each string's leading bytes. Each pass uses the native integer sort,
  * which is several times as fast as a sort with a comparison function.
@@ -26,17 +28,19 @@ export function sortRanges(bytes: Uint8Array, starts: Uint32Array, ends: Uint32A
     for (let index = from; index < to; index += 1) {
       const range = halves[2 * index]!;
       const start = starts[range]! + depth;
-      halves[2 * index + 1] = digitAt(bytes, start, ends[range]!);
+      halves[2 * index + 1] =
+        depth === BY_LENGTH ? ends[range]! - starts[range]! : digitAt(bytes, start, ends[range]!);
       isOneDigit &&= halves[2 * index + 1] === halves[2 * from + 1];
       hasMoreBytes ||= start + BYTES_PER_PASS < ends[range]!;
     }
     if (!isOneDigit) entries.subarray(from, to).sort();
-    if (!hasMoreBytes) continue;
+    if (depth === BY_LENGTH) continue;
+    const nextDepth = hasMoreBytes ? depth + BYTES_PER_PASS : BY_LENGTH;
     // Find each group of byte strings that are equal in all bytes compared so far. Queue the group for
     // another pass, which sorts it by the next four bytes.
     for (let first = from, next = from + 1; first < to; first = next, next += 1) {
       while (next < to && halves[2 * next + 1] === halves[2 * first + 1]) next += 1;
-      if (next - first > 1) runs.push({ from: first, to: next, depth: depth + BYTES_PER_PASS });
+      if (next - first > 1) runs.push({ from: first, to: next, depth: nextDepth });
     }
   }
   return starts.map((_, index) => halves[2 * index]!);

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { sortRanges } from '../../../lib/storage/sqlite/sort-ranges.ts';
+import { sortRanges } from '../../lib/base/sort-ranges.ts';
 
 describe('sortRanges', () => {
   it('returns each range once, in the order of its bytes', () => {
-    const text = fc.string({ unit: fc.constantFrom('a', 'b', 'ž', '😀', 'session/'), maxLength: 6 });
+    const text = fc.string({ unit: fc.constantFrom('\0', 'a', 'b', 'ž', '😀', 'session/'), maxLength: 6 });
     fc.assert(
       fc.property(fc.array(text, { maxLength: 200, size: 'max' }), (texts) => {
         const keys = texts.map((each) => Buffer.from(each));
