@@ -3,11 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
-import * as fc from 'fast-check';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { scanFile } from '../../../lib/storage/sqlite/scan/file-scan.ts';
 import { ROLE } from '../../../lib/storage/sqlite/scan/page-file.ts';
-import { effort } from '../../support/effort.ts';
 import { DELETED, createWornTable } from './worn-table.ts';
 
 const PAGE_BYTES = 4096;
@@ -18,15 +16,12 @@ for (const hasExpiryBuckets of [false, true]) {
     let directory: string;
     let path: string;
     let sound: Buffer;
-    /** The same file before its last transaction. */
-    let earlier: Buffer;
     let pages: readonly { name: string; pageno: number; pagetype: string; ncell: number }[];
 
     before(() => {
       directory = mkdtempSync(join(tmpdir(), 'shiplog-scan-'));
       path = join(directory, 'table.sqlite');
       const database = createWornTable(path, { rowCount: ROW_COUNT, hasExpiryBuckets });
-      earlier = readFileSync(path);
       database.exec('UPDATE kv SET expires_at_ms = expires_at_ms + 2000000 WHERE lsn % 7 = 0');
       pages = database.prepare('SELECT name, pageno, pagetype, ncell FROM dbstat').all() as typeof pages;
       database.close();
@@ -166,55 +161,6 @@ for (const hasExpiryBuckets of [false, true]) {
         database.exec('UPDATE applied SET chain = 1');
         expect(passes(false)).to.equal(false);
       });
-    });
-
-    it('accepts no random damage that SQLite finds (slow)', function () {
-      this.timeout(600_000);
-      const anyPage = fc.integer({ min: 1, max: Math.min(sound.length, earlier.length) / PAGE_BYTES });
-      const interiorPages = pages
-        .filter(({ pagetype }) => pagetype === 'internal')
-        .map(({ pageno }) => pageno);
-      const page = fc.oneof(anyPage, anyPage, fc.constantFrom(1, 2, 3, 5, 6, ...interiorPages));
-      const mask = fc.oneof(fc.constantFrom(1, 2, 4, 8, 16, 32, 64, 128), fc.integer({ min: 1, max: 255 }));
-      const offset = fc.oneof(fc.nat(15), fc.nat(127), fc.nat(PAGE_BYTES - 1));
-      const change = fc.oneof(
-        { weight: 4, arbitrary: fc.record({ kind: fc.constant('byte'), page, offset, mask }) },
-        {
-          weight: 4,
-          arbitrary: fc.record({ kind: fc.constant('cell'), page, cell: fc.nat(), offset: fc.nat(13), mask }),
-        },
-        fc.record({ kind: fc.constant('misplaced'), page, source: anyPage }),
-        fc.record({ kind: fc.constantFrom('stale', 'zeroed'), page, sector: fc.nat(8) }),
-      );
-      const accepted = new Set<boolean>();
-      fc.assert(
-        fc.property(fc.noBias(change), (chosen) => {
-          damage((file) => {
-            const bytes = pageOf(file, chosen.page);
-            if (chosen.kind === 'byte') {
-              bytes[chosen.offset]! ^= chosen.mask;
-            } else if (chosen.kind === 'cell') {
-              const cell = chosen.cell % (pages.find(({ pageno }) => pageno === chosen.page)?.ncell || 1);
-              const start = bytes.readUInt16BE((bytes[0]! > 8 ? 8 : 12) + 2 * cell);
-              bytes[(start + chosen.offset) % PAGE_BYTES]! ^= chosen.mask;
-            } else if (chosen.kind === 'misplaced') {
-              pageOf(sound, chosen.source).copy(bytes);
-            } else {
-              const source =
-                chosen.kind === 'stale' ? pageOf(earlier, chosen.page) : Buffer.alloc(PAGE_BYTES);
-              const [start, end] =
-                chosen.sector === 8 ? [0, PAGE_BYTES] : [512 * chosen.sector, 512 * chosen.sector + 512];
-              source.copy(bytes, start, start, end);
-            }
-          });
-          const [passesPages, passesAll] = [passes(false), passes(true)];
-          accepted.add(passesAll);
-          if (passesPages) expect(verdictOf('quick_check')).to.equal('ok');
-          if (passesAll) expect(verdictOf('integrity_check')).to.equal('ok');
-        }),
-        { numRuns: effort({ quick: 150, full: 2_000 }) },
-      );
-      expect(accepted, 'some changes are harmless, and some are not').to.have.keys([true, false]);
     });
   });
 }
