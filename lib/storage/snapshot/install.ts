@@ -14,6 +14,7 @@ import type { AppliedState } from '../table/store.ts';
 
 /** The position, cluster and epoch that the sender announced for a snapshot. */
 export interface ExpectedSnapshot extends LogPoint {
+  readonly isScanned?: boolean;
   readonly clusterId: string;
   readonly epoch: { readonly number: number; readonly id: string };
 }
@@ -27,17 +28,16 @@ export class SnapshotVerifier {
 
   /**
    * Checks every page of a snapshot file. Also checks that the key index matches the rows.
-   * @param expected what the sender announced. If it is given, the slow check of the key index is skipped.
-   * The caller must then have verified the download's SHA-256. A matching hash proves that the file is
-   * unchanged since the sender made it.
+   * @param expected what the sender announced. The caller must then have verified the download's SHA-256, which
+   * proves that the file is as the sender made it. So the slow check of the key index is skipped, and so is that of
+   * the pages if the sender has made it.
    * @returns the log position and epoch history stored in the file.
    * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
    * differs from `expected`.
    */
   async verify(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
-    const state = stateOf(
-      await this.#thread.call('verifyFile', { path, check: expected === undefined ? 'all' : 'pages' }),
-    );
+    const check = expected === undefined ? 'all' : expected.isScanned === true ? 'schema' : 'pages';
+    const state = stateOf(await this.#thread.call('verifyFile', { path, check }));
     if (expected !== undefined) assertExpected(path, state, expected);
     return state;
   }

@@ -9,6 +9,8 @@ import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 
 export interface SnapshotDescription extends LogPoint {
   readonly sizeBytes: number;
+  /** True if the sender has checked each page of the file. */
+  readonly isScanned?: boolean;
   readonly clusterId: string;
   /** The epoch that the last operation in the file belongs to. */
   readonly epoch: { readonly number: number; readonly id: string };
@@ -56,7 +58,7 @@ export function interimEtagOf(name: string): string {
 
 /** Returns the headers that describe a snapshot, except those that depend on the requested range. */
 export function snapshotHeaders(description: SnapshotDescription, etag: string): Record<string, string> {
-  const { clusterId, epoch, lsn, chain } = description;
+  const { clusterId, epoch, lsn, chain, isScanned } = description;
   const position = formatPosition({ epochNumber: epoch.number, epochTag: epochTagOf(epoch.id), lsn });
   return {
     'content-type': SNAPSHOT_CONTENT_TYPE,
@@ -68,6 +70,7 @@ export function snapshotHeaders(description: SnapshotDescription, etag: string):
     'shiplog-cluster': clusterId,
     'shiplog-epoch': `${epoch.number}.${epoch.id}`,
     'shiplog-chain': hex32(chain),
+    ...(isScanned === true && { 'shiplog-checked': 'pages' }),
   };
 }
 
@@ -101,6 +104,7 @@ export function readSnapshotHeaders(
     epoch: { number: Number(epochNumber), id: epochId! },
     lsn: Number(lsn),
     chain: Number.parseInt(chain!, 16),
+    ...(headers['shiplog-checked'] === 'pages' && { isScanned: true }),
   };
 }
 

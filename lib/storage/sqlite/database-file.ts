@@ -20,7 +20,9 @@ import type { FileCheck } from './store-calls.ts';
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
   const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   const isSound =
-    sizeBytes >= thresholds.fileScanBytes && scanFile(path, { comparesIndexes: depth === 'all' });
+    depth !== 'schema' &&
+    sizeBytes >= thresholds.fileScanBytes &&
+    scanFile(path, { comparesIndexes: depth === 'all' });
   return withFile(path, { readonly: true }, (database) =>
     isSound ? readAppliedRecord(database) : check(database, path, depth),
   );
@@ -48,6 +50,7 @@ export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecor
 /** Has SQLite judge a file that is small, or that the scan did not accept. This reads the file in random order. */
 function check(database: Database, path: string, depth: FileCheck): AppliedRecord {
   assertSchema(database, path);
+  if (depth === 'schema') return readAppliedRecord(database);
   if (depth === 'pages') {
     keepFewPages(database);
     // Memory-map the file for speed. A disk error on a mapped page would kill the process. That risk is small

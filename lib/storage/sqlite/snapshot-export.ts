@@ -24,6 +24,7 @@ import { scanFile } from './scan/file-scan.ts';
 import { thresholds } from '../table/thresholds.ts';
 import { PAGE_BYTES } from './scan/page-file.ts';
 import { allowsRenewals, givesSpaceBack, readAppliedRecord } from './schema.ts';
+import type { AppliedRecord } from './applied-record.ts';
 import type { ExportResult } from './store-calls.ts';
 
 const PIECE_BYTES = MIB;
@@ -39,11 +40,12 @@ const SLACK_SHARE_MAX = 0.4;
 export async function exportSnapshot(database: Database, path: string): Promise<ExportResult> {
   assert(!existsSync(path), `${path} exists already`);
   try {
-    if (!suitsPageCopy(database) || !(await copyPages(database, path))) {
+    const isScanned = suitsPageCopy(database) && (await copyPages(database, path));
+    if (!isScanned) {
       vacuumInto(database, path);
       if (allowsRenewals(database)) removeSurplus(path);
     }
-    return { sizeBytes: statSync(path).size, ...describe(path) };
+    return { sizeBytes: statSync(path).size, isScanned, ...describe(path) };
   } catch (error) {
     removeCopy(path);
     throw error;
@@ -165,7 +167,7 @@ export function removeCopy(path: string): void {
  * Reads a snapshot's log position from the finished snapshot file. Asking the live database would be wrong,
  * because it may have applied more writes since the copy was made.
  */
-function describe(path: string): Omit<ExportResult, 'sizeBytes'> {
+function describe(path: string): AppliedRecord {
   const copy = openReader(path);
   try {
     return readAppliedRecord(copy);

@@ -493,7 +493,7 @@ export class SqliteStore implements Store {
     this.#copies.set(thread, path);
     try {
       const exporting = flushingCopy(path, thread.call('exportSnapshot', { path }));
-      const { epochs, clusterId, lsn, chain, sizeBytes } = await exporting;
+      const { epochs, clusterId, lsn, chain, sizeBytes, isScanned } = await exporting;
       this.#longReads.delete(thread);
       const sha256 = this.#digestFile(thread, path);
       // The caller may never await the hash, so avoid an unhandled rejection.
@@ -502,6 +502,7 @@ export class SqliteStore implements Store {
       return {
         path,
         sizeBytes,
+        isScanned,
         sha256,
         clusterId,
         lsn,

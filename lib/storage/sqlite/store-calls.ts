@@ -89,10 +89,10 @@ export interface RewindRequest extends Omit<TableRewind, 'history'> {
 }
 
 /**
- * How thoroughly a file is checked. `pages` checks every page and row. `all` also checks that the indexes
- * match the rows.
+ * How thoroughly a file is checked. `schema` reads only its description, and `pages` checks every page and row.
+ * `all` also checks that the indexes match the rows.
  */
-export type FileCheck = 'pages' | 'all';
+export type FileCheck = 'schema' | 'pages' | 'all';
 
 export type StoreCallName = keyof StoreCalls;
 
@@ -170,6 +170,7 @@ export interface CheckpointResult {
 
 export interface ExportResult extends AppliedRecord {
   readonly sizeBytes: number;
+  readonly isScanned: boolean;
 }
 
 export interface DigestRequest {

@@ -60,6 +60,8 @@ export interface DueKey {
 export interface SnapshotFile extends LogPoint {
   readonly path: string;
   readonly sizeBytes: number;
+  /** True if each page and row of the file has passed the checks that a new replica would make. */
+  readonly isScanned?: boolean;
   /** The file's SHA-256 in hex. It is computed in the background, and the file can be read meanwhile. */
   readonly sha256: Promise<string>;
   readonly clusterId: string;

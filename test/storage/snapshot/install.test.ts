@@ -7,6 +7,11 @@ import { LIMITS } from '../../../lib/base/limits.ts';
 import { restoreSnapshot } from '../../../lib/storage/snapshot/install.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { SnapshotFile } from '../../../lib/storage/table/store.ts';
+import {
+  type SnapshotDescription,
+  readSnapshotHeaders,
+  snapshotHeaders,
+} from '../../../lib/storage/snapshot/snapshot-headers.ts';
 import { put, testEpoch } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
 import { TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
@@ -85,6 +90,18 @@ describe('installing a snapshot', () => {
       writeFileSync(path, damaged);
       expect(await refusal(), `page ${page}`).to.match(/is damaged/);
     }
+  });
+
+  it('checks the pages of a download unless its sender has, as the headers say', async () => {
+    const content = readFileSync(path);
+    content[content.length - 4096]! ^= 0xff;
+    writeFileSync(path, content);
+    const announced = (isScanned: boolean): SnapshotDescription =>
+      readSnapshotHeaders(snapshotHeaders({ ...snapshot, isScanned }, '"etag"'), content.length);
+    expect(snapshot.isScanned).to.equal(false);
+    expect(await refusal(announced(false))).to.match(/is damaged/);
+    expect(await refusal(announced(true))).to.equal('it was accepted');
+    expect(await refusal({ ...announced(true), lsn: 1 })).to.match(/not the snapshot that was announced/);
   });
 
   it('refuses an index that does not agree with its table', async () => {

@@ -172,7 +172,6 @@ describe('the scan of random files', () => {
       numRuns: Number(process.env['FILE_SCAN_RUNS'] ?? effort({ quick: 8, full: 100 })),
       endOnFailure: true,
     });
-    console.log(counts);
     expect(Math.min(...Object.values(counts)), JSON.stringify(counts)).to.be.above(0);
   });
 });

@@ -61,12 +61,13 @@ describe('the snapshot of a large table', function () {
     );
   }
 
-  async function exportCopy(): Promise<void> {
+  /** Returns whether the snapshot claims that its pages were checked. */
+  async function exportCopy(): Promise<boolean | undefined> {
     const store = await SqliteStore.open({ path });
     try {
-      await (
-        await store.exportSnapshot(copy)
-      ).sha256;
+      const { sha256, isScanned } = await store.exportSnapshot(copy);
+      await sha256;
+      return isScanned;
     } finally {
       await store.close();
     }
@@ -108,7 +109,7 @@ describe('the snapshot of a large table', function () {
       database.exec("UPDATE kv SET value = 'done'");
     });
     expect(statSync(path).size).to.be.above(thresholds.fileScanBytes);
-    await exportCopy();
+    expect(await exportCopy()).to.equal(false);
     expectSoundCopy();
     expect(statSync(copy).size).to.be.below(3 * MIB);
   });
@@ -119,7 +120,7 @@ describe('the snapshot of a large table', function () {
       database.exec(`WITH RECURSIVE job(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM job WHERE id < 10000)
         INSERT INTO kv SELECT 'job/' || id, printf('%.2050c', 'v'), 1, NULL, NULL FROM job`);
     });
-    await exportCopy();
+    expect(await exportCopy()).to.equal(true);
     const placesOf = (file: string): unknown =>
       inDatabase(file, (database) =>
         database.prepare("SELECT sum(pageno) FROM dbstat WHERE name = 'kv'").get(),
