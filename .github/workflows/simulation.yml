@@ -17,6 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         flags: ['--failover', '--failover --archive', '--swarm']
+        thresholds: [usual, low]
     steps:
       - uses: actions/checkout@v7
         with:
@@ -26,4 +27,4 @@ jobs:
           node-version: 24
       - run: sh bin/setup
       - name: Run seeds that no earlier run has tried
-        run: npm run simulate -- ${{ matrix.flags }} --from "$((100000000 + GITHUB_RUN_NUMBER * 10000))" --seeds 10000 --minutes 45
+        run: ${{ matrix.thresholds == 'low' && 'TEST_LOW_THRESHOLDS=1' || '' }} npm run simulate -- ${{ matrix.flags }} --from "$((100000000 + GITHUB_RUN_NUMBER * 10000))" --seeds 10000 --minutes 45

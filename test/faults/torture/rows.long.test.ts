@@ -2,6 +2,7 @@ import { effort } from '../../support/effort.ts';
 import { gateway } from './gateway/gateway.ts';
 import { autoFailoverPair } from './rows/auto-failover.ts';
 import { inTurn } from './rows/in-turn.ts';
+import { killPrimary } from './rows/kill-primary.ts';
 import { ROWS } from './rows/rows.ts';
 import { syncOrder } from './rows/sync-order.ts';
 import { testShortRounds } from './runner/short-rounds.ts';
@@ -10,7 +11,7 @@ import { testShortRounds } from './runner/short-rounds.ts';
 describe('torture, a few rounds of it', () => {
   testShortRounds(
     effort({
-      quick: [inTurn, syncOrder, autoFailoverPair],
+      quick: [inTurn, killPrimary, syncOrder, autoFailoverPair],
       full: ROWS.filter((row) => row !== gateway),
     }),
   );

@@ -22,7 +22,7 @@ export async function readTable(
   url: string,
   lsn: number,
   workbench: Workbench,
-): Promise<ReadonlyMap<string, Reading>> {
+): Promise<{ readonly rows: ReadonlyMap<string, Reading>; readonly format: number }> {
   const { epoch, content } = await downloadSnapshot(url, lsn);
   const path = workbench.path('snapshot.sqlite');
   writeFileSync(path, content);
@@ -33,12 +33,16 @@ export async function readTable(
       readonly value: string;
       readonly lsn: number;
     }[];
-    return new Map(
+    const readings = new Map(
       rows.map((row) => [
         row.key,
         { key: row.key, value: row.value, position: readPosition(`${epoch}-${row.lsn}`) },
       ]),
     );
+    return {
+      rows: readings,
+      format: database.prepare('PRAGMA user_version').get()!['user_version'] as number,
+    };
   } finally {
     database.close();
   }

@@ -4,7 +4,8 @@ export const killPrimary = faultRow({
   name: 'kill-primary',
   summary: 'kill -9 of the primary under load, restart',
   requirements: [],
-  rounds: { full: 1_000, release: 20, short: 0 },
+  rounds: { full: 1_000, release: 20, short: 2 },
+  runsBothWays: true,
   fault: () => ({
     writersGoOn: false,
     strike: async ({ primary }) => {

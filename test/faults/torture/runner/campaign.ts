@@ -25,6 +25,7 @@ import { readKeys } from '../clients/pipelined-reads.ts';
 import { countsOf, requireLoad } from './round-load.ts';
 import type { RowContext, RowResult } from './row.ts';
 import { compareDigests, readTable } from '../checks/table-reader.ts';
+import { BULK_PREFIX, BulkKeys } from '../clients/bulk-keys.ts';
 import type { Load } from '../clients/load.ts';
 import { Workload } from '../clients/workload.ts';
 
@@ -58,6 +59,8 @@ export interface Fault {
    * a table stays wrong until it is replaced.
    */
   readonly areTablesDue?: (round: number) => boolean;
+  /** Adds `BulkKeys` to the load. The fault must then let each round's expiries and deletes be written in the end. */
+  readonly hasBulkKeys?: boolean;
   readonly notes?: () => readonly string[];
   /** Of nodes that are to be started. */
   readonly within?: (environment: NodeJS.ProcessEnv) => NodeJS.ProcessEnv;
@@ -85,11 +88,13 @@ class Campaign {
   readonly #fault: Fault;
   readonly #directories: ClusterDirectories;
   readonly #history = new History();
+  readonly #bulkKeys: BulkKeys | undefined;
 
   constructor(context: RowContext, fault: Fault, directories: ClusterDirectories) {
     this.#context = context;
     this.#fault = fault;
     this.#directories = directories;
+    this.#bulkKeys = fault.hasBulkKeys === true ? new BulkKeys(context) : undefined;
   }
 
   async run(): Promise<RowResult> {
@@ -122,6 +127,7 @@ class Campaign {
   async #runRound(cluster: TortureCluster, workload: Workload, round: number): Promise<readonly Finding[]> {
     const { random } = this.#context;
     const load = workload.start(round);
+    this.#bulkKeys?.start(load, cluster.primary.url);
     let strikeMs: number;
     let struck: 'primary' | 'replica';
     try {
@@ -150,6 +156,8 @@ class Campaign {
     struck: 'primary' | 'replica',
   ): Promise<readonly Finding[]> {
     const { primary, replica } = cluster;
+    const bulkFindings = (await this.#bulkKeys?.judge(primary)) ?? [];
+    if (bulkFindings.length > 0) return bulkFindings;
     const keys = this.#keysToRead(round);
     const lsn = await primary.visibleLsn();
     const onPrimary = await readKeys(primary.url, keys);
@@ -164,7 +172,7 @@ class Campaign {
     // The digests first: for them a node brings its table up to date. A snapshot of an older one would be
     // given to all who ask in the next five seconds.
     const different = await compareDigests(primary.url, replica.url, lsn);
-    const table = await readTable(cluster[struck].url, lsn, this.#context.workbench);
+    const { rows: table } = await readTable(cluster[struck].url, lsn, this.#context.workbench);
     return [...different, ...checkReadings(`the ${struck}`, this.#readingsOf(table), this.#history)];
   }
 
@@ -184,7 +192,10 @@ class Campaign {
 
   /** Returns a reading of every key that was ever written, and of whatever else the table holds. */
   #readingsOf(table: ReadonlyMap<string, Reading>): readonly Reading[] {
-    const keys = new Set([...this.#history.keys, ...table.keys()]);
+    const keys = new Set([
+      ...this.#history.keys,
+      ...table.keys().filter((key) => !key.startsWith(BULK_PREFIX)),
+    ]);
     return [...keys].map((key) => table.get(key) ?? { key, value: null, position: null });
   }
 
@@ -197,6 +208,7 @@ class Campaign {
       ...checkPositions(this.#history.records, { isOneHistory: false }),
       ...(await verifyNodes([cluster.primary.url, cluster.replica.url])),
     ];
+    const bulkReadings = await readKeys(cluster.primary.url, this.#bulkKeys?.keys ?? []);
     // The replica first: it takes what the primary still has to send.
     await cluster.replica.stop();
     await cluster.primary.stop();
@@ -204,10 +216,15 @@ class Campaign {
       { name: 'the primary', dataDirectory: this.#directories.primary },
       { name: 'the replica', dataDirectory: this.#directories.replica },
     ];
-    return [...findings, ...compareLogs(nodes, readings, { needsWholeLog: true })];
+    return [...findings, ...compareLogs(nodes, [...readings, ...bulkReadings], { needsWholeLog: true })];
   }
 
   #result(rounds: number, findings: readonly Finding[]): RowResult {
-    return { rounds, ...countsOf(this.#history.records), findings, notes: this.#fault.notes?.() ?? [] };
+    return {
+      rounds,
+      ...countsOf(this.#history.records),
+      findings,
+      notes: [...(this.#fault.notes?.() ?? []), ...(this.#bulkKeys?.notes ?? [])],
+    };
   }
 }

@@ -27,7 +27,8 @@ export function faultRow({ fileSystem, ...row }: FaultRowOptions): FaultRow {
     ...row,
     run: async (context) => {
       const disks = fileSystem && (await makeDisks(context.workbench, fileSystem));
-      return runCampaign(context, row.fault({ ...context, ...(disks !== undefined && { disks }) }), disks);
+      const fault = row.fault({ ...context, ...(disks !== undefined && { disks }) });
+      return runCampaign(context, { ...fault, hasBulkKeys: row.runsBothWays === true }, disks);
     },
   };
 }
