@@ -10,8 +10,8 @@ import { join, posix } from 'node:path';
 import { IS_CHECKOUT } from '../base/installation.ts';
 
 /**
- * Matches an import or re-export such as `import { a } from './b.ts'`, even across several lines. It captures
- * the text before the path, and the path without its extension.
+ * Matches an import or re-export, even across lines. It captures the text before the path, and the path
+ * without its extension.
  */
 const IMPORT = /^((?:import|export)\s[\w\s{},*$]*?\sfrom )['"](.+?)(?:\.[jt]s)?['"]/gm;
 /** The package `diff` exports the files of its folder `libesm` under this path. */
@@ -25,8 +25,7 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
     ['uplot.css', await ofPackage('uplot', 'dist/uPlot.min.css')],
     ['uplot.js', await ofPackage('uplot', 'dist/uPlot.esm.js')],
   ]);
-  // The loop below adds each imported module to this set while iterating, so it visits all transitive
-  // imports.
+  // The loop adds to this set while it iterates, and so visits all transitive imports.
   const modules = new Set(['console/main']);
   for (const name of modules) {
     const source = await sourceOf(name);

@@ -5,9 +5,7 @@
 import { constants } from 'node:os';
 import { DiskFullError, ShiplogError } from '../base/errors.ts';
 
-/**
- * An error that wraps an operating system error as its `cause`, and copies its `code`, `errno` and `syscall`.
- */
+/** Wraps an operating system error as its `cause`, and copies its `code`, `errno` and `syscall`. */
 export class SystemError extends Error {
   readonly code: string | undefined;
   readonly errno: number | undefined;
@@ -36,10 +34,8 @@ export function describeSystemError(cause: NodeJS.ErrnoException, action: string
 }
 
 /**
- * Wraps the error of a failed sync.
- *
- * The result is never a DiskFullError, even on a full disk, because that would make callers retry. Retrying a
- * failed sync is unsafe: the kernel has already dropped the written data.
+ * Never returns a DiskFullError, which would make callers retry. Retrying a failed sync is unsafe: the kernel
+ * has already dropped the written data.
  */
 export function describeSyncError(cause: NodeJS.ErrnoException, path: string): Error {
   return new SystemError(`can not sync ${path}: ${reasonOf(cause)}`, cause, path);
@@ -58,10 +54,7 @@ export function isMissing(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
 
-/**
- * Returns the error's code, such as `ENOSPC`. EDQUOT is recognised by its errno, because Node.js has no name
- * for it and reports "Unknown system error -122".
- */
+/** Recognises EDQUOT by its errno, because Node.js has no name for it. */
 export function systemCodeOf({ code, errno }: NodeJS.ErrnoException): string | undefined {
   return errno === -constants.errno.EDQUOT ? 'EDQUOT' : code;
 }

@@ -1,9 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/**
- * Returns how many files and connections this process may have open, or undefined on systems other than
- * Linux.
- */
+/** Returns the limit on open file descriptors, or undefined on systems other than Linux. */
 export function readDescriptorLimit(): number | undefined {
   try {
     const limit = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];

@@ -4,12 +4,7 @@
  */
 import { closeSync, openSync } from 'node:fs';
 
-/**
- * The number of file descriptors held in reserve. It is enough for all of these at once:
- * - a new log segment and its directory
- * - a JSON file that is being replaced, and its directory
- * - a few files that are being read
- */
+/** Enough for a new log segment, a JSON file that is being replaced, their directories, and a few reads. */
 const RESERVED = 8;
 
 class DescriptorReserve {

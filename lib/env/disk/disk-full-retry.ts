@@ -4,22 +4,21 @@ import { type Clock, sleep } from '../time/clock.ts';
 
 export interface DiskFullRetry<Result> {
   readonly clock: Clock;
-  /** Does the work. `isRetry` is false on the first call. */
   readonly attempt: (isRetry: boolean) => Promise<Result>;
   /**
    * Called after each attempt that found the disk full, before the pause. It may throw to end the retries.
    */
   readonly onDiskFull: (error: ShiplogError, isFirst: boolean) => void;
   /**
-   * Aborting this signal skips the pauses between attempts, but does not stop the retries. After the abort,
-   * `attempt` must stop throwing `disk-full`, or the retries become a busy loop.
+   * Aborting skips the pauses, but does not stop the retries. `attempt` must then stop throwing `disk-full`,
+   * or the retries become a busy loop.
    */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Runs `attempt`, and retries it every `LIMITS.diskFullRetryMs` while the disk is full. Any other error is
- * thrown. There is no retry limit: the work can't be dropped, and an operator may free space at any time.
+ * Retries `attempt` while the disk is full, and throws any other error. There is no retry limit: the work
+ * can't be dropped, and an operator may free space at any time.
  */
 export async function retryWhileDiskFull<Result>(retry: DiskFullRetry<Result>): Promise<Result> {
   for (let isFirst = true; ; isFirst = false) {

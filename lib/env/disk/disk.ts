@@ -18,8 +18,7 @@ export interface Disk {
   /** Says what is at a path, following symbolic links. Returns undefined if the path does not exist. */
   describe(path: string): Promise<DiskEntry | undefined>;
   /**
-   * Returns true if the path is a pipe, socket or terminal, which can be read only once. Returns false if the
-   * path does not exist.
+   * Returns true for a pipe, socket or terminal, which can be read only once, and false for a missing path.
    */
   isStream(path: string): Promise<boolean>;
   /**
@@ -27,18 +26,13 @@ export interface Disk {
    * that the caller can detect an input that is too large.
    */
   readAll(path: string, bytesMax: number): Promise<Buffer>;
-  /**
-   * Creates a directory and any missing parents. To make a new directory survive a crash, call
-   * `syncDirectory` on its parent.
-   */
+  /** Creates a directory and any missing parents. Each is durable after `syncDirectory` of its parent. */
   makeDirectory(path: string): Promise<void>;
   /** Removes a file, or a directory with its contents. A missing path is not an error. */
   remove(path: string): Promise<void>;
   /** Removes a directory if it is empty, in one atomic step. Returns true if the directory is gone. */
   removeIfEmpty(directory: string): Promise<boolean>;
-  /**
-   * Renames a file, replacing `to` if it exists. The rename is durable after `syncDirectory` of the parent.
-   */
+  /** Replaces `to` if it exists. The rename is durable after `syncDirectory` of the parent. */
   rename(from: string, to: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   /** Returns the bytes that an unprivileged process can still write to the file system of `path`. */
@@ -57,10 +51,7 @@ export type DiskEntry =
   | { readonly kind: 'other' };
 
 export interface OpenOptions {
-  /**
-   * `read` opens an existing file for reading, and `write` for reading and writing. `create` is like `write`,
-   * but creates the file if it is missing.
-   */
+  /** `write` also allows reading. Only `create` creates a missing file. */
   readonly mode: 'read' | 'write' | 'create';
   /** If true, every write is durable before it returns: by O_DSYNC, or on macOS by a sync. */
   readonly dataSync?: boolean;
@@ -92,29 +83,20 @@ export interface DiskFile {
 }
 
 export interface DiskLock {
-  /**
-   * A fingerprint of the locked file. A copy of the file has a different one. Renames and reboots don't
-   * change it.
-   */
+  /** The locked file's mark (see `fileMarkOf`). */
   readonly fileMark: string;
-  /**
-   * Returns true if the locked file is still at its path. Returns false if the file or a parent directory was
-   * removed, renamed, unmounted or replaced.
-   */
+  /** Returns false if the locked file or a parent directory was removed, renamed, unmounted or replaced. */
   isInPlace(): Promise<boolean>;
   release(): Promise<void>;
 }
 
 /**
- * The errno values of EIO, EBADMSG and EUCLEAN. File systems use EBADMSG and EUCLEAN for checksum failures.
- * The list uses numbers because Node.js has no names for these two.
+ * EIO, EBADMSG and EUCLEAN. File systems report checksum failures by the last two, for which Node.js has no
+ * names.
  */
 const UNREADABLE: readonly unknown[] = [-5, -74, -117];
 
-/**
- * Returns true if the error means that the disk has lost the data, as opposed to a temporary failure such as
- * too many open files.
- */
+/** Returns true if the disk has lost the data, and false for a temporary failure. */
 export function isUnreadable(error: unknown): boolean {
   const { code, errno } = error as NodeJS.ErrnoException;
   return code === 'EIO' || UNREADABLE.includes(errno);

@@ -17,14 +17,12 @@ export class DurableJsonFile {
   readonly #directory: string;
   readonly #name: string;
   /**
-   * Called when a failed write shows that the disk can no longer be trusted. Running out of space or file
-   * descriptors does not count.
-   *
-   * The call happens before `write` rejects, and whether or not the caller handles the rejection.
+   * Called when a failed write shows that the disk can no longer be trusted, before `write` rejects. Running
+   * out of space or file descriptors does not count.
    */
   onDiskFailed: (error: unknown) => void = () => {};
   #writing: Promise<void> = Promise.resolve();
-  /** The write that `writeLatest` has queued and that has not started yet, if there is one. */
+  /** The write that `writeLatest` has queued and that has not started yet. */
   #queuedLatest: Promise<void> | undefined;
   #isClosed = false;
 
@@ -82,10 +80,7 @@ export class DurableJsonFile {
     return this.#queuedLatest;
   }
 
-  /**
-   * Refuses further writes, and waits for the running write to finish. After that, it is safe to let another
-   * process use the directory.
-   */
+  /** Refuses further writes, and waits for the running one. Another process may then use the directory. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
@@ -135,8 +130,7 @@ export async function readDurableJson(
     );
   }
   const value = JSON.parse(match[1]!) as { readonly format?: unknown };
-  // Treat a file without a format number as format 1. Up to release 0.2, members.json and promises.json had
-  // no format number.
+  // Up to release 0.2, members.json and promises.json had no format number.
   const { format = FORMAT } = value;
   if (format !== FORMAT && format !== formatMax) {
     throw new ShiplogError(

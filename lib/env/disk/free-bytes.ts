@@ -14,18 +14,15 @@ export function freeBytesOf({
 }
 
 /**
- * Returns the free bytes on a file's disk. The call blocks if the disk hangs, so only worker threads may use
- * it.
+ * Returns the free bytes on a file's disk. It blocks if the disk hangs, so only worker threads may call it.
  */
 export function freeBytesBeside(path: string): number {
   return freeBytesOf(statfsSync(dirname(path)));
 }
 
 /**
- * Returns how many bytes a file must grow to reach `sizeBytes`. Returns 0 if the current size can't be read.
- *
- * This function must not open the file. Closing the file afterwards would drop any POSIX lock that this
- * process holds on the file.
+ * Returns how many bytes a file must grow to reach `sizeBytes`, or 0 if its size can't be read. It must not
+ * open the file, because closing it would drop this process's POSIX locks on it.
  */
 export function bytesLacking(path: string, sizeBytes: number): number {
   try {

@@ -14,15 +14,12 @@ import type { DiskLock } from './disk.ts';
 import { fileMarkOf } from './file-mark.ts';
 import { describeSystemError, isMissing } from '../system-error.ts';
 
-/** The interval of a timer that exists only to keep the lock's database from being garbage-collected. */
 const PIN_INTERVAL_MS = 24 * 3_600_000;
 
 export class RealDiskLock implements DiskLock {
   readonly #database: Database.Database;
   readonly #pin: NodeJS.Timeout;
-  /**
-   * The device and inode numbers of the locked file. While the file is open, no other file can have this id.
-   */
+  /** No other file can have this id while the locked file is open. */
   readonly #fileId: string;
   readonly fileMark: string;
 
@@ -30,14 +27,13 @@ export class RealDiskLock implements DiskLock {
     this.#database = database;
     this.#fileId = fileId;
     this.fileMark = fileMark;
-    // This timer exists only to reference the database. If the database were garbage-collected, it would
-    // close and release the lock. Node.js keeps the callback alive until the timer is cleared, even after
-    // `unref`.
+    // This timer only keeps the database from being garbage-collected, which would release the lock. Node.js
+    // keeps the callback alive even after `unref`.
     this.#pin = setInterval(() => this.#database, PIN_INTERVAL_MS).unref();
   }
 
   /**
-   * Locks the file at `path`, and creates the file if it is missing.
+   * Creates the file if it is missing.
    * @throws ShiplogError `data-directory-in-use` if this or another process already holds the lock.
    */
   static async take(path: string): Promise<RealDiskLock> {
@@ -76,8 +72,7 @@ export class RealDiskLock implements DiskLock {
 /** Creates the lock file with mode 0600. SQLite would create it readable for other users. */
 async function makeFile(path: string): Promise<void> {
   try {
-    // An existing lock file must not be opened: closing it would drop any POSIX lock that this process holds
-    // on it. The `wx` flag ensures this, by failing if the file exists.
+    // `wx` never opens an existing file. Closing that would drop this process's lock on it.
     await (await open(path, 'wx', 0o600)).close();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') {

@@ -1,6 +1,6 @@
 /**
- * The `Disk` of the local file system. Every log append goes through it, so calls must be cheap. It therefore
- * uses numeric descriptors and the Node.js callback API, which cost less than a FileHandle.
+ * The `Disk` of the local file system. Every log append goes through it, so it uses numeric descriptors and
+ * callbacks, which cost less than a FileHandle.
  */
 import fs from 'node:fs';
 import { mkdir, readdir, rename, rm, rmdir, stat, statfs } from 'node:fs/promises';
@@ -17,10 +17,7 @@ const { O_CREAT, O_DIRECTORY, O_DSYNC, O_RDONLY, O_RDWR } = fs.constants;
 /** Only the owner may access the files, because stored values may be secret. */
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
-/**
- * `prepareSmallWrites` fills a range with zeros, in pieces of at least this size. Smaller pieces would need
- * too many system calls.
- */
+/** `prepareSmallWrites` would need too many system calls with smaller pieces. */
 const CACHE_PIECE_BYTES_MIN = 16 * 1024;
 const PIECE_BYTES = 64 * KIB;
 /** With these errors, rmdir says that the path has entries, is a mount point, or is a symbolic link. */
@@ -96,8 +93,7 @@ export class RealDisk implements Disk {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(path) === path) {
         throw describeSystemError(error as Error, 'make the directory', path);
       }
-      // Create the parents one by one. mkdir's `recursive` option is not used, because on a read-only file
-      // system it reports a misleading ENOENT.
+      // mkdir's `recursive` option would report a misleading ENOENT on a read-only file system.
       await this.makeDirectory(dirname(path));
       await makeOneDirectory(path).catch((error: Error) => {
         throw describeSystemError(error, 'make the directory', path);
@@ -213,18 +209,16 @@ class RealDiskFile implements DiskFile {
   }
 
   /**
-   * Fills a range with zeros, in small pieces, so that later small writes to it are cheaper to sync.
-   *
-   * Linux caches a file in blocks ("folios"), each as large as the write that first filled it. After a change
-   * of one byte, a sync has to scan that whole block. So small blocks make syncs cheaper.
+   * Writes the zeros in small pieces. Linux caches a file in folios, each as large as the write that first
+   * filled it, and a sync scans every changed folio in full.
    *
    * The zeros need not be durable, so they go through a second descriptor without O_DSYNC.
    */
   async prepareSmallWrites(offset: number, length: number, writeBytes: number): Promise<void> {
     const pieceBytes = Math.max(CACHE_PIECE_BYTES_MIN, 2 ** Math.floor(Math.log2(writeBytes)));
     const zeros = Buffer.alloc(pieceBytes);
-    // Reopen the file through /proc, because the file may have been renamed since it was opened. Only Linux
-    // has this path. On other systems the open fails, and this method writes no zeros.
+    // Reopen through /proc, because the file may have been renamed. Outside Linux the open fails, and no
+    // zeros are written.
     const path = `/proc/self/fd/${this.#descriptor}`;
     this.#begin('write to');
     try {
@@ -237,8 +231,7 @@ class RealDiskFile implements DiskFile {
       await Promise.allSettled(writes);
       await file.close();
     } catch {
-      // Ignore the error, because this preparation is optional. The caller's own write reports any real
-      // problem.
+      // The preparation is optional. The caller's own write reports any real problem.
     } finally {
       this.#end();
     }

@@ -9,16 +9,10 @@ import { type Transport, type TransportRequest, type TransportResponse, readBody
 export class BearerTransport implements Transport {
   readonly #transport: Transport;
   readonly #tokens: () => readonly string[];
-  /**
-   * Counts the 401 responses from each peer URL. The count, modulo the number of access tokens, is the index
-   * of the token to send. So each 401 moves that peer on to the next token.
-   */
+  /** The number of 401 responses from each peer URL. It selects the token to send. */
   readonly #refusals = new Map<string, number>();
 
-  /**
-   * @param tokens is called for each request. If it returns no token, the request has no Authorization
-   * header.
-   */
+  /** @param tokens is called for each request. Without a token, the request has no Authorization header. */
   constructor(transport: Transport, tokens: () => readonly string[]) {
     this.#transport = transport;
     this.#tokens = tokens;
@@ -27,8 +21,8 @@ export class BearerTransport implements Transport {
   async request(baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
     const tokens = this.#tokens();
     if (tokens.length === 0) return this.#transport.request(baseUrl, request);
-    // If the peer answers 401, try the remaining access tokens in turn. Retrying is safe, because the peer
-    // did not execute the request. A streamed body can't be sent twice, so it gets only one try.
+    // A retry after a 401 is safe, because the peer did not execute the request. A streamed body can't be
+    // sent twice.
     const triesMax = request.body === undefined || request.body instanceof Uint8Array ? tokens.length : 1;
     for (let tries = 1; ; tries += 1) {
       const refusals = this.#refusals.get(baseUrl) ?? 0;
@@ -38,8 +32,7 @@ export class BearerTransport implements Transport {
         headers: { ...request.headers, authorization },
       });
       if (response.status !== 401) return response;
-      // Keep the map of 401 counts from growing without limit. Its keys are peer URLs, and a peer can
-      // announce any number of those.
+      // A peer can announce any number of URLs.
       if (this.#refusals.size >= LIMITS.membersMax) this.#refusals.clear();
       this.#refusals.set(baseUrl, refusals + 1);
       if (tries === triesMax) return response;

@@ -3,9 +3,7 @@
  * save CPU, because the generator must be faster than the node that it measures.
  */
 export interface RawConnection {
-  /**
-   * Sends the buffers in order, with one system call if possible. They must not change until they are sent.
-   */
+  /** Sends the buffers with one system call if possible. They must not change until they are sent. */
   write(buffers: readonly Uint8Array[]): void;
   /** Closes the connection. No handler is called afterwards. */
   close(): void;
@@ -14,12 +12,9 @@ export interface RawConnection {
 export interface RawHandlers {
   /** Receives incoming bytes. The buffer is reused after the call. */
   readonly onBytes: (bytes: Buffer) => void;
-  /** Called if the connection ends for any reason other than `close`. It is called at most one time. */
+  /** Called once if the connection ends for any reason other than `close`. */
   readonly onLost: (error: Error) => void;
 }
 
-/**
- * Opens a raw connection to a node.
- * @throws TransportError if connecting fails.
- */
+/** @throws TransportError if connecting fails. */
 export type RawConnect = (baseUrl: string, handlers: RawHandlers) => Promise<RawConnection>;

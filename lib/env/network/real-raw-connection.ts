@@ -8,13 +8,11 @@ import { NO_TLS, type TlsCredentials } from './tls-credentials.ts';
 import { TransportError } from './transport.ts';
 
 const CONNECT_TIMEOUT_MS = 3_000;
-/** The size of a connection's read buffer. It holds many small responses, or part of a large one. */
 const READ_BUFFER_BYTES = 16 * 1024;
 
 /**
- * Returns a function that opens a TCP connection to an http:// URL, or a TLS connection to an https:// URL.
- * @param tls returns the TLS credentials, and may throw. It is not called until the first https://
- * connection, and its result is reused. By default only the system's CAs are trusted.
+ * @param tls is called for the first https:// connection, and its result is reused. It may throw. By default
+ *   only the system's CAs are trusted.
  */
 export function realRawConnect(clock: Clock, tls: () => TlsCredentials = () => NO_TLS): RawConnect {
   let context: SecureContext | undefined;
@@ -50,15 +48,14 @@ class RealRawConnection implements RawConnection {
   /** @param context the TLS context, or undefined for a plain TCP connection. */
   constructor(baseUrl: string, { onBytes, onLost }: RawHandlers, context: SecureContext | undefined) {
     const url = new URL(baseUrl);
-    // Strip the brackets that a URL puts around an IPv6 address. The socket API does not accept them.
+    // The socket API does not accept the brackets around an IPv6 address.
     const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
     this.opened = this.#opening.promise;
     const options = {
       host,
       port: url.port === '' ? (context === undefined ? 80 : 443) : Number(url.port),
       noDelay: true,
-      // Reuse one buffer for all reads. A new buffer per read would cause most of the garbage collection
-      // work.
+      // A new buffer for each read would cause most of the garbage collection.
       onread: {
         buffer: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
         callback: (byteCount: number, buffer: Uint8Array): boolean => {

@@ -2,9 +2,8 @@
  * Sends requests between nodes over node:http and node:https. Over TLS, nothing is sent until the server's
  * certificate is verified.
  *
- * The request body and the response body stream at the same time, and either may be endless. For example, the
- * log arrives in an endless response, and acknowledgements leave in an endless request. A response is
- * therefore returned as soon as its head arrives, even if the request body is still being sent.
+ * Both bodies stream at the same time, and either may be endless, as the log and its acknowledgements are. So
+ * a response is returned as soon as its head arrives.
  *
  * Only connecting has a timeout here. Callers set their own deadlines through `signal`.
  */
@@ -28,20 +27,16 @@ import {
   type TransportResponse,
 } from './transport.ts';
 
-/** The maximum number of idle keep-alive connections to each peer. */
+/** The limit applies to each peer. */
 const IDLE_CONNECTIONS_MAX = 16;
 /**
- * How long this client keeps an idle connection open. The server closes idle connections after 75 s. The
- * client closes them earlier, so that it never sends a write on a connection that the server is closing.
- *
- * The Node.js agent also needs this timeout: an agent without one ignores the server's Keep-Alive header.
+ * The server closes idle connections after 75 s. The client closes them earlier, so that it never sends a
+ * write on a closing connection. Without a timeout, the agent would also ignore the server's Keep-Alive
+ * header.
  */
 const IDLE_MS_MAX = 60_000;
 
-/**
- * The default timeout for connecting. Within a data centre, connecting takes milliseconds. The rest of the
- * time lets TCP retry twice if its opening packet (SYN) is lost.
- */
+/** This leaves TCP the time to resend a lost SYN twice. */
 const CONNECT_TIMEOUT_MS = 3_000;
 
 export interface RealTransportOptions {
@@ -142,8 +137,8 @@ export class RealTransport implements Transport {
 
   #secureOf(credentials: TlsCredentials): SecureClient {
     if (this.#secure?.credentials !== credentials) {
-      // The credentials are new, so create a new agent. The old agent needs no cleanup: its running requests
-      // finish normally, and the peers close its idle connections.
+      // The old agent needs no cleanup: its running requests finish, and the peers close its idle
+      // connections.
       const context = contextOf(credentials);
       const agent = this.#createSecureAgent(
         { ...AGENT_OPTIONS, secureContext: context },
@@ -171,11 +166,10 @@ function ownBodyOf(request: TransportRequest, isSecure: boolean): SocketBody | u
 
 const AGENT_OPTIONS = {
   keepAlive: true,
-  // Do not limit the connections per peer. Replication streams hold their connections indefinitely, so they
-  // could use up any limit and block all other requests.
+  // Replication streams hold their connections indefinitely, so they could use up any limit.
   maxSockets: Infinity,
   maxFreeSockets: IDLE_CONNECTIONS_MAX,
-  // Node.js closes only idle connections at this timeout. A running request is never cut off by it.
+  // Node.js applies this timeout only to idle connections.
   timeout: IDLE_MS_MAX,
 } as const;
 
@@ -195,10 +189,7 @@ class Exchange {
   #isRequestComplete = false;
   #isAnswered = false;
   #connectTimer: Timer | undefined;
-  /**
-   * The reason passed to `abort`. Errors report it in place of the vague `socket hang up` that an abort
-   * causes.
-   */
+  /** Errors report this in place of the vague `socket hang up` that an abort causes. */
   #abortReason: unknown;
 
   constructor(
@@ -223,8 +214,7 @@ class Exchange {
     });
     this.response = new Promise((resolve, reject) => {
       outgoing.on('response', (message) => resolve(this.#accept(message)));
-      // This reports errors that occur before the response head arrives. For a later error, `reject` has no
-      // effect, and the caller gets the error when it reads the body.
+      // After the response head, `reject` has no effect, and the caller gets the error from the body.
       outgoing.on('error', (error) => reject(this.describe(error)));
       outgoing.once('close', () => {
         this.#connectTimer?.cancel();
@@ -257,9 +247,8 @@ class Exchange {
         return;
       }
       this.#outgoing.once('close', resolve);
-      // Add an error listener before destroying the socket, because an unhandled error would crash the
-      // process. The listener that Node.js adds is not enough: it is removed if the response ends in this
-      // event-loop turn.
+      // An unhandled error would crash the process, and Node.js removes its own listener if the response ends
+      // in this turn of the event loop.
       this.#outgoing.socket?.on('error', () => {});
       if (this.#isConnected && !(this.#isAnswered && this.#isRequestComplete)) this.#resetConnection();
       this.#outgoing.destroy(this.describe(reason));
@@ -288,8 +277,6 @@ class Exchange {
     const isWithoutAnswer = this.#isWithoutAnswer(cause);
     const reason = isWithoutAnswer ? WITHOUT_ANSWER : reasonOf(cause);
     const maySpeakHttps = isWithoutAnswer && !this.#isSchemeKnown;
-    // If the socket never connected, the peer can't have received the request. The error tells the caller so
-    // through `mayHaveArrived`.
     return new TransportError(`${this.#label}: ${reason}${maySpeakHttps ? HTTPS_HINT : ''}`, {
       cause,
       mayHaveArrived: this.#isConnected,
@@ -297,10 +284,7 @@ class Exchange {
     });
   }
 
-  /**
-   * Returns true if the server dropped a plain HTTP connection without sending a byte. A server that expects
-   * TLS behaves this way.
-   */
+  /** Returns true if the server dropped a plain HTTP connection without a byte, as a TLS server does. */
   #isWithoutAnswer(cause: unknown): boolean {
     const { code } = (cause ?? {}) as NodeJS.ErrnoException;
     return (
@@ -318,8 +302,7 @@ class Exchange {
   #accept(message: IncomingMessage): TransportResponse {
     this.#isAnswered = true;
     message.once('end', () => {
-      // If the response ends while the request body is still being sent, abort the request. An endless
-      // request body would otherwise hold the connection forever.
+      // An endless request body would otherwise hold the connection forever.
       if (!this.#isRequestComplete) {
         void this.abort(new Error('the peer answered without reading the whole request'));
       }
@@ -345,15 +328,11 @@ class Exchange {
     }
   }
 
-  /**
-   * Streams the request body from `source`. If `source` throws, this method aborts the request. The returned
-   * promise never rejects.
-   */
+  /** Streams the request body, and aborts the request if `source` throws. It never rejects. */
   async #pump(source: AsyncIterator<Uint8Array>): Promise<void> {
     const outgoing = this.#outgoing;
     const outlet = new ChunkOutlet(outgoing);
-    // If the exchange ends before the whole body is sent, close the body's iterator. Do not await that,
-    // because the iterator may be waiting forever for its next chunk.
+    // Do not await the iterator's end, because it may be waiting forever for its next chunk.
     outgoing.once('close', () => {
       if (!this.#isRequestComplete) source.return?.().catch(() => {});
     });
@@ -387,10 +366,7 @@ class Exchange {
   }
 }
 
-/**
- * The internal Node.js TCP handle. `close` and `reset` call their callback once the handle is closed. If a
- * reset fails, its callback is never called.
- */
+/** The internal TCP handle of Node.js. It calls `done` once it is closed, and never after a failed reset. */
 interface TcpHandle {
   close: (done?: () => void) => void;
   readonly reset: (done?: () => void) => number;
@@ -420,8 +396,7 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
     this.#message = message;
     this.#chunks = chunks;
     this.#exchange = exchange;
-    // Without a listener, an error between two reads would crash the process. The next read reports the
-    // error.
+    // Without a listener, an error between two reads would crash the process. The next read reports it.
     message.on('error', () => {});
   }
 
@@ -434,8 +409,7 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
     return {
       next: () => this.#chunks.next().catch(fail),
       return: async () => {
-        // If the body was left unfinished, drop the connection. After a complete body, keep the connection
-        // for the next request.
+        // Only a complete body leaves the connection fit for the next request.
         if (!this.#message.readableEnded) {
           await this.#exchange.abort(new Error('the reader left the body early'));
         }
@@ -445,10 +419,7 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
   }
 }
 
-/**
- * Builds the address options of a request.
- * @throws Error if the URL is not a valid http:// or https:// URL.
- */
+/** @throws Error if the URL is not a valid http:// or https:// URL. */
 function addressOf(baseUrl: string, target: string): RequestOptions {
   assert(target.startsWith('/'), `target ${target} does not begin with /`);
   const url = URL.parse(baseUrl);
@@ -458,7 +429,7 @@ function addressOf(baseUrl: string, target: string): RequestOptions {
   if (url.protocol !== 'http:' && url.protocol !== 'https:') {
     throw new Error(`${url.protocol}// is not supported; expected http:// or https://`);
   }
-  // Strip the brackets that a URL puts around an IPv6 address. The socket API does not accept them.
+  // The socket API does not accept the brackets around an IPv6 address.
   const hostname = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return {
     protocol: url.protocol,
@@ -471,10 +442,7 @@ function addressOf(baseUrl: string, target: string): RequestOptions {
   };
 }
 
-/**
- * Adds Content-Length or Transfer-Encoding to the headers. A streamed body is explicitly marked as chunked,
- * because Node.js would not do that for a GET request.
- */
+/** Marks a streamed body as chunked, because Node.js would not do that for a GET request. */
 function headersOf({ body, headers }: TransportRequest): Record<string, string> {
   if (body === undefined || 'content-length' in headers) return headers;
   if (body instanceof Uint8Array) return { ...headers, 'content-length': String(body.length) };

@@ -17,14 +17,11 @@ export function createSecureServer(options: ServerOptions, credentials: TlsCrede
     // The TLS handshake needs a separate timeout, because `headersTimeout` starts only after it.
     handshakeTimeout: options.headersTimeout,
     requestCert: credentials.clientCas !== undefined,
-    // Let the handshake succeed even without a valid client certificate. certificate-guard.ts checks the
-    // certificate on each request instead. There are two reasons:
-    // - Health probes may have no certificate.
-    // - An HTTP response can explain a refusal, while a failed handshake can't.
+    // certificate-guard.ts checks the client certificate on each request instead. Health probes may have
+    // none, and an HTTP response can explain a refusal, which a failed handshake can't.
     rejectUnauthorized: false,
   });
-  // After a TLS error, close the socket without a response. By default, node:https would treat the error as
-  // malformed HTTP and try to respond.
+  // By default, node:https would treat a TLS error as malformed HTTP, and try to respond.
   return server
     .removeAllListeners('tlsClientError')
     .on('tlsClientError', (_error, socket) => socket.destroy());

@@ -3,13 +3,11 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
 /**
- * Writes directly to a socket's file descriptor. This skips the socket's Node.js stream, which
- * accounts for a tenth of the cost of a short request.
+ * Writes directly to a socket's file descriptor, because the socket's stream accounts for a tenth of the cost
+ * of a short request.
  *
- * The stream is still used in these cases:
- * - The kernel does not accept all bytes at once. The rest, and all later writes, then go through the stream
- *   until it has drained.
- * - The socket uses TLS, or the system is Windows.
+ * If the kernel does not take all bytes at once, writes go through the stream until it has drained. With TLS,
+ * and on Windows, they always do.
  */
 export class SocketOutlet {
   readonly #socket: Socket;
@@ -29,10 +27,8 @@ export class SocketOutlet {
   }
 
   /**
-   * Whether output is backed up because the client is not reading it.
-   *
-   * Usually, any buffered output counts. But an open TLS socket buffers every write briefly, even for a fast
-   * client. For such a socket, only output that reaches the high-water mark counts.
+   * Whether output is backed up because the client is not reading. An open TLS socket buffers every write
+   * briefly, so there only output that reaches the high-water mark counts.
    */
   get isBusy(): boolean {
     return this.#isEncrypted && !this.#socket.writableEnded
@@ -57,8 +53,8 @@ export class SocketOutlet {
     try {
       return writeSync(this.#descriptor, bytes, start, end - start);
     } catch {
-      // The kernel's buffer is full or the connection is broken. Report that nothing was written: the caller
-      // then writes through the socket's stream, which waits or reports the error.
+      // The kernel's buffer is full or the connection is broken. The socket's stream then waits, or reports
+      // the error.
       return 0;
     }
   }

@@ -1,6 +1,4 @@
-/**
- * The parts that all TLS clients share: the trusted CAs, the client certificate and readable error messages.
- */
+/** What all TLS clients share: the trusted CAs, the client certificate and readable error messages. */
 import { isIP } from 'node:net';
 import tls, { type SecureContext } from 'node:tls';
 import { messageOf } from '../../base/errors.ts';
@@ -10,7 +8,7 @@ import type { TlsCredentials } from './tls-credentials.ts';
 export function contextOf({ identity, serverCas }: TlsCredentials): SecureContext {
   // Node.js 20, on which the client also runs, can't read the system's CAs. Its built-in CAs stand in.
   const systemCas = tls.getCACertificates?.('system') ?? tls.rootCertificates;
-  // Remove duplicates, because the system's list may contain a CA several times.
+  // The system's list may contain a CA several times.
   const ca = [...new Set(systemCas), ...(serverCas === undefined ? [] : [serverCas])];
   return tls.createSecureContext({
     ca,
@@ -25,7 +23,6 @@ export function serverNameOf(host: string): string {
 
 const UNKNOWN_CA =
   'no trusted CA has signed its certificate; to trust another CA, name its file in caFile (SHIPLOG_CA_FILE)';
-/** Plain explanations for the TLS error codes of OpenSSL and Node.js. */
 const TLS_REASONS: Readonly<Record<string, string>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,
   SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_CA,

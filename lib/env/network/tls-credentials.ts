@@ -4,9 +4,7 @@ export interface TlsCredentials {
   readonly identity: TlsIdentity | undefined;
   /** The CAs that are trusted for server certificates, in addition to the system's. */
   readonly serverCas: string | undefined;
-  /**
-   * The CAs that are trusted for client certificates. If undefined, clients are not asked for a certificate.
-   */
+  /** The CAs that are trusted for client certificates. If undefined, clients are not asked for one. */
   readonly clientCas: string | undefined;
 }
 

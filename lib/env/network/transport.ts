@@ -1,17 +1,15 @@
 /**
- * A request between nodes. The client side and the server side use this same type. Bodies are async iterables
- * that the reader pulls, which provides backpressure.
+ * A request between nodes, on the client's side and on the server's. The reader pulls a body, which provides
+ * backpressure.
  */
 export interface TransportRequest {
   readonly method: string;
   /** Path and query, percent-encoded. */
   readonly target: string;
-  /** The request's headers, with names in lower case. */
+  /** Names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | AsyncIterable<Uint8Array>;
-  /**
-   * A client uses this signal to abort the request. On the server, the signal fires when the client is gone.
-   */
+  /** A client aborts the request with this signal. On the server, it fires when the client is gone. */
   readonly signal?: AbortSignal;
   /**
    * Lets the transport reuse its buffers, which saves allocations on large responses. The caller must then be
@@ -28,14 +26,11 @@ export interface TransportRequest {
 
 export interface TransportResponse {
   readonly status: number;
-  /** The response's headers, with names in lower case. */
+  /** Names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * The response body. Breaking out of a `for await` over it drops the connection.
-   *
-   * In two cases, a chunk's buffer may be overwritten once the next chunk is requested:
-   * - on the server side, always;
-   * - on the client side, if the request set `borrowsBody`.
+   * Breaking out of a `for await` over the body drops the connection. On the server side, and with
+   * `borrowsBody`, a chunk may be overwritten once the next one is requested.
    */
   readonly body: AsyncIterable<Uint8Array>;
   /**
@@ -52,18 +47,12 @@ export interface Transport {
    * @throws TransportError if the peer can't be reached, or disconnects before it has sent the headers.
    */
   request(baseUrl: string, request: TransportRequest): Promise<TransportResponse>;
-  /**
-   * Returns true if the transport adds no access token to requests. A transport without this method is assumed
-   * to add one.
-   */
+  /** A transport without this method is assumed to add an access token. */
   addsNoToken?(): boolean;
   close(): Promise<void>;
 }
 
-/**
- * Serves a request from another node. A real node calls it from a Koa route, and the simulation calls it
- * directly.
- */
+/** Serves a request from another node. A Koa route calls it, or the simulation. */
 export type TransportHandler = (request: TransportRequest) => Promise<TransportResponse>;
 
 export class TransportError extends Error {
@@ -88,12 +77,10 @@ export class TransportError extends Error {
   }
 }
 
-/** Parses the query of a request target. */
 export function queryOf(target: string): URLSearchParams {
   return new URLSearchParams(target.split('?')[1] ?? '');
 }
 
-/** Returns a body that yields the given chunks. */
 export async function* bodyOf(...chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }

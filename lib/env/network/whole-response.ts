@@ -5,7 +5,7 @@ import { type Transport, type TransportRequest, readBody } from './transport.ts'
 
 export interface WholeResponse {
   readonly status: number;
-  /** The response's headers, with names in lower case. */
+  /** Names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
 }

@@ -1,7 +1,4 @@
-/**
- * The logging interface that the rest of the program uses. winston-logger.ts implements it. Callers must
- * never log the values that clients store.
- */
+/** Callers must never log the values that clients store. */
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>> & {
   /** These names are reserved, because every log line already has them. */
   readonly [Taken in 'time' | 'level' | 'node' | 'message']?: never;

@@ -35,10 +35,7 @@ type Instruments = Readonly<
 >;
 
 export interface Metrics extends Instruments {
-  /**
-   * Creates the latency histogram for one kind of request, such as get or set. Latency is the time from the
-   * start of a request until its response is ready.
-   */
+  /** Creates the latency histogram for one kind of request. It measures until the response is ready. */
   callSeconds(call: string): BulkHistogram;
   /** Returns the counter of the gateways' requests that this node has declined for one reason. */
   redisDeclined(reason: string): Counter;
@@ -51,12 +48,9 @@ export interface Metrics extends Instruments {
 }
 
 const COUNT_BUCKETS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096];
-/** Histogram buckets for sizes. They range from 256 B (one small operation) to 16 MiB (the largest one). */
+/** From one small operation (256 B) to the largest one (16 MiB). */
 const BYTE_BUCKETS = [8, 10, 12, 14, 16, 18, 20, 22, 24].map((exponent) => 2 ** exponent);
-/**
- * Histogram buckets for short durations. They range from 0.1 ms (a sync on a fast disk) to 10 s (a failing
- * disk).
- */
+/** From a sync on a fast disk to one on a failing disk. */
 export const SHORT_BUCKETS_S = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
@@ -139,16 +133,10 @@ export function createInstruments(
 
 /** The counts of HTTP requests and connections since the node's start. */
 export interface RequestCounts {
-  /**
-   * The number of requests served by the fast path: Shiplog's own HTTP parser, which bypasses node:http and
-   * Koa.
-   */
+  /** The requests that bypassed node:http and Koa. */
   readonly fastRequests: number;
   readonly koaRequests: number;
-  /**
-   * For each reason, how often Shiplog's own fast HTTP parser passed a connection to Koa. The reasons are
-   * safe to use as metric labels, because there are only a few of them.
-   */
+  /** How often the fast path passed a connection to Koa, by reason. The reasons are few enough for labels. */
   readonly fallbacks: ReadonlyMap<string, number>;
   /** How many connections were refused because of a connection limit or a lack of file descriptors. */
   readonly refusedConnections: number;
@@ -167,31 +155,26 @@ export interface NodeGauges {
   readonly unappliedBytes: number;
   readonly logBytes: number;
   readonly segmentCount: number;
-  /** The number of keys, or null until they have been counted. */
+  /** Null until the keys have been counted. */
   readonly keyCount: number | null;
   readonly tableBytes: number;
   readonly salvageFileCount: number;
   /** The disk space that the SQLite database and the write-ahead log use together. */
   readonly diskUsedBytes: number;
-  /** The free disk space, or null if it could not be measured. */
+  /** Null if it could not be measured. */
   readonly diskFreeBytes: number | null;
   /** How far cluster time is ahead of this machine's clock, or null while the node does not know it. */
   readonly clockOffsetMs: number | null;
   readonly requestBodyBytes: number;
-  /**
-   * The result of the last integrity check of the SQLite table: true if its rows match the write-ahead log,
-   * false if it is damaged. Null until a check has finished.
-   */
+  /** Whether the table's rows matched the log in the last check. Null until a check has finished. */
   readonly isTableSound: boolean | null;
   /**
-   * True if reads on this node are up to date. That means they show every write that was acknowledged with
-   * `ack=step`, the mode in which a write waits until replicas can serve it. Null if the node does not use
-   * that mode.
+   * True if reads here show every write acknowledged at `ack=step`. Null if the node does not use that level.
    */
   readonly isInStep: boolean | null;
-  /** The state of automatic failover, or null if the node has no arbiter. */
+  /** Null if the node has no arbiter. */
   readonly failover: FailoverGauges | null;
-  /** The state of the archive, or null if the node has no archive or is not the primary. */
+  /** Null if the node has no archive or is not the primary. */
   readonly archive: ArchiveGauges | null;
   /** The token file bounds the number of names. */
   readonly quotas: readonly {
@@ -207,7 +190,7 @@ export interface NodeGauges {
     readonly usedBytes: number;
     readonly evictedKeys: number;
   }[];
-  /** Names and verdicts are safe to use as metric labels, because there are only a few of them. */
+  /** Names and verdicts are few enough for labels. */
   readonly checks: readonly {
     readonly name: string;
     readonly verdict: string;
@@ -216,13 +199,13 @@ export interface NodeGauges {
   /** How many operations this replica lags behind the primary, as of the primary's last heartbeat. */
   readonly upstreamLagOperations: number | null;
   readonly upstreamLagSeconds: number | null;
-  /** The gauges of each follower. They are labelled by node name, so the number of series is bounded. */
+  /** These are labelled by node name, so the number of series is bounded. */
   readonly followers: readonly FollowerGauges[];
 }
 
 export interface FailoverGauges {
   readonly isPossible: boolean;
-  /** The kinds are safe to use as metric labels, because there are only a few of them. */
+  /** The kinds are few enough for labels. */
   readonly obstacles: readonly { readonly kind: string }[];
   readonly record: { readonly holders: readonly string[] } | null;
 }
@@ -239,7 +222,7 @@ export interface ArchiveGauges {
 export interface FollowerGauges {
   readonly name: string;
   readonly connected: boolean;
-  /** The follower's lag, or null until the follower has reported its position. */
+  /** Null until the follower has reported its position. */
   readonly lagOperations: number | null;
   readonly lagBytes: number | null;
   readonly lagSeconds: number | null;

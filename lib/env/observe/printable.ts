@@ -1,9 +1,6 @@
 /**
- * Matches characters that untrusted text could use to forge a log line or control a terminal:
- * - control characters (C0, C1 and DEL), such as newline and ESC
- * - the Unicode line separators
- * - the marks that change the text direction
- * - the byte order mark
+ * Matches what could forge a log line or control a terminal: control characters, Unicode line separators,
+ * marks that change the text direction, and the byte order mark.
  */
 const UNPRINTABLE =
   /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069\ufeff]/g;

@@ -8,7 +8,6 @@ import { nodeReadings } from './node-readings.ts';
 import { registerHistograms } from './plain-histograms.ts';
 import { type TrafficTotals, requestReadings, trafficReadings } from './traffic-readings.ts';
 
-/** The part of `Clock` that the metrics need. */
 export interface MonotonicClock {
   monotonicMs(): number;
 }
@@ -50,7 +49,7 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
 
   const instruments = createInstruments(
     (name, help) => {
-      // A plain number is cheaper than the Prometheus client's counter, and some counters rise 100,000 times a second.
+      // Some counters rise 100,000 times a second, and a plain number is cheaper than the library's counter.
       const counter = { total: 0, increment: (count = 1): void => void (counter.total += count) };
       addSource(name, () => [[name, help, counter.total]]);
       return counter;
@@ -105,10 +104,7 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
   };
 }
 
-/**
- * Reads the event-loop delay, memory and CPU time of the process. The Prometheus client's default metrics are not
- * used, because their monitors can't be stopped when the Shiplog node closes.
- */
+/** Replaces the Prometheus client's default metrics, whose monitors can't be stopped when the node closes. */
 class ProcessGauges {
   readonly #eventLoopDelay = new EventLoopDelay(new RealClock(), threadCpuMs);
   #cpuSeconds = 0;

@@ -14,11 +14,10 @@ export interface LoggerOptions {
   /** Lines below this level are dropped. */
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Name of the node, on every line. */
   readonly name: string;
   /**
-   * The stream that receives the log lines. The logger never closes it. The default is standard error,
-   * because commands print their results to standard output.
+   * The logger never closes it. The default is standard error, because commands print their results to
+   * standard output.
    */
   readonly destination?: Writable;
   /** If true, each line begins with its priority for systemd's journal. */
@@ -70,8 +69,7 @@ export function createLogger(options: LoggerOptions): NodeLogger {
     },
     close: () => {
       closing ??= (async () => {
-        // Lines flow from the logger through winston's transport to `sink`. End the three in that order, so
-        // that no line is lost.
+        // End the logger, its transport and `sink` in that order, so that no line is lost.
         transport.once('finish', () => sink.end());
         backend.end();
         await finished(sink);
@@ -102,8 +100,8 @@ function sinkInto(destination: Writable): Writable {
   return new Writable({
     decodeStrings: false,
     write: (line: string, _encoding, next) => {
-      // Write each line immediately, without waiting for the previous write's callback. On Linux, writes to
-      // standard error are synchronous, so even the last lines before a crash are written.
+      // Do not wait for the previous write's callback. On Linux, writes to standard error are synchronous, so
+      // even the last lines before a crash are written.
       destination.write(line);
       next();
     },
@@ -119,9 +117,7 @@ function sinkInto(destination: Writable): Writable {
 
 const COLORS = { debug: 'gray', info: 'green', warn: 'yellow', error: 'red' } as const;
 
-/**
- * Formats lines like `2026-05-01T12:00:00.000Z info  primary  the stream is open follower=replica lagMs=12`.
- */
+/** Formats lines like `2026-05-01T12:00:00.000Z info  primary  the stream is open follower=replica`. */
 function humanLine(withColor: boolean): (entry: LogEntry) => string {
   const colors = pc.createColors(withColor);
   return ({ level, message, timestamp, node, fields }) => {
@@ -133,7 +129,6 @@ function humanLine(withColor: boolean): (entry: LogEntry) => string {
   };
 }
 
-/** Formats a field's value. A string is quoted if it is empty or contains white space, `"`, `=` or `\`. */
 function readableValue(value: string | number | boolean | null): string {
   const text = String(value);
   return printable(typeof value === 'string' && !/^[^\s"=\\]+$/.test(text) ? JSON.stringify(text) : text);
@@ -145,8 +140,8 @@ function jsonLine({ level, message, timestamp, node, fields }: LogEntry): string
     // A field must not overwrite the time or the level of its line.
     line[Object.hasOwn(line, name) ? `fields.${name}` : name] = value;
   }
-  // Escape C1 control characters and Unicode line separators too. `JSON.stringify` leaves them as they are,
-  // but terminals and line readers interpret them.
+  // `JSON.stringify` leaves C1 controls and Unicode line separators, which terminals and line readers
+  // interpret.
   return printable(JSON.stringify(line));
 }
 
@@ -156,7 +151,7 @@ function presentFields(fields: LogFields): [string, string | number | boolean | 
   );
 }
 
-/** Returns true if the destination is a terminal and the user has not set NO_COLOR (see no-color.org). */
+/** For NO_COLOR, see no-color.org. */
 function wantsColor(destination: Writable): boolean {
   return (destination as { isTTY?: boolean }).isTTY === true && (process.env['NO_COLOR'] ?? '') === '';
 }

@@ -16,10 +16,7 @@ export interface Clock {
   sinceBootMs(): number;
   /** Calls back once, not before `delayMs` have passed. A timer never keeps a process alive. */
   setTimer(delayMs: number, callback: () => void): Timer;
-  /**
-   * Calls back after the pending I/O events, like `setImmediate`. Use it to yield to the event loop for one
-   * turn.
-   */
+  /** Calls back after the pending I/O events, like `setImmediate`. */
   defer(callback: () => void): void;
 }
 

@@ -16,7 +16,7 @@ export class IdleTimer {
     this.#onIdle = onIdle;
   }
 
-  /** Starts or restarts the countdown. `onIdle` is called if `timeoutMs` passes without another restart. */
+  /** Calls `onIdle` if `timeoutMs` passes without another restart. */
   restart(timeoutMs: number): void {
     if (timeoutMs < this.#timeoutMs) this.cancel();
     this.#timeoutMs = timeoutMs;
@@ -24,7 +24,6 @@ export class IdleTimer {
     if (this.#timer === undefined) this.#arm(timeoutMs);
   }
 
-  /** Stops the timer until the next `restart`. */
   cancel(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

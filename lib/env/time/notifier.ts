@@ -8,10 +8,7 @@ import { SharedTimer, type TimedWaiter } from './shared-timer.ts';
 export class Notifier implements TimedWaiter {
   deadlineMs = 0;
   readonly #clock: Clock;
-  /**
-   * This timer ends a wait whose timeout has passed. It keeps running if a notification ends the wait first.
-   * The next wait then reuses it, which is cheaper than setting a new timer.
-   */
+  /** It keeps running after a notification, because reusing it is cheaper than a new timer for each wait. */
   readonly #timer: SharedTimer<Notifier>;
   #wake: ((isNotified: boolean) => void) | undefined;
 
@@ -26,7 +23,6 @@ export class Notifier implements TimedWaiter {
     );
   }
 
-  /** Wakes the waiting loop. Does nothing if the loop is not waiting. */
   notify(): void {
     this.#end(true);
   }

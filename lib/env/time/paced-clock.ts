@@ -44,9 +44,7 @@ export class PacedClock implements Clock {
     this.#clock.defer(callback);
   }
 
-  /**
-   * Queues a callback to run in an event-loop turn of its own, after the callbacks that are already queued.
-   */
+  /** Runs a callback in a turn of the event loop of its own, after those that are already queued. */
   inTurn(callback: () => void): void {
     this.#due.push(callback);
     if (this.#due.length === 1) this.#clock.defer(this.#callNext);

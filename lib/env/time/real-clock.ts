@@ -9,10 +9,7 @@ const ROUNDED_TIMER_MS_MIN = 20;
 const LOOP_OFFSET_MS = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 
 export class RealClock implements Clock {
-  /**
-   * A cached reference to the global `performance`. The global is a getter that costs time on each access,
-   * and every data request reads the clock twice.
-   */
+  /** The global is a getter that costs time, and every data request reads the clock twice. */
   readonly #performance = performance;
 
   monotonicMs(): number {
@@ -64,8 +61,7 @@ class RealTimer implements Timer {
   }
 
   #fire(): void {
-    // If the deadline has not come yet, set the timer again. A Node.js timer may fire a fraction of a
-    // millisecond early, but a timer from `Clock.setTimer` must never fire early.
+    // A Node.js timer may fire a fraction of a millisecond early, which `Clock.setTimer` must not.
     if (performance.now() < this.#deadlineMs) this.#timeout = this.#arm();
     else this.#callback();
   }

@@ -1,12 +1,11 @@
 /**
- * Lets many waiting operations share one timer for their timeouts. The timer is set for the earliest
- * deadline, and is not cancelled when an operation finishes in time. This is much cheaper than setting and
- * cancelling a timer for each operation.
+ * Lets many waiters share one timer, which is much cheaper than a timer for each. It is set for the earliest
+ * deadline, and is not cancelled when a waiter finishes in time.
  */
 import type { Clock, Timer } from './clock.ts';
 
 export interface TimedWaiter {
-  /** The waiter's deadline on the monotonic clock. */
+  /** On the monotonic clock. */
   readonly deadlineMs: number;
 }
 
@@ -16,10 +15,7 @@ export class SharedTimer<Waiter extends TimedWaiter> {
   readonly #onLate: (late: readonly Waiter[]) => void;
   #next: { readonly timer: Timer; readonly atMs: number } | undefined;
 
-  /**
-   * @param waiters returns all current waiters.
-   * @param onLate receives the waiters whose deadline has passed, possibly none, and must remove them.
-   */
+  /** @param onLate receives the waiters whose deadline has passed, possibly none, and must remove them. */
   constructor(clock: Clock, waiters: () => Iterable<Waiter>, onLate: (late: readonly Waiter[]) => void) {
     this.#clock = clock;
     this.#waiters = waiters;

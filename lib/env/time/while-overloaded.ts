@@ -5,8 +5,7 @@ const RETRY_MS = 100;
 const RETRIES_MS_MAX = 10_000;
 
 /**
- * Retries `attempt` while it fails with `overloaded`. Background work uses this to wait until client load
- * drops. Any other error is thrown at once.
+ * Retries `attempt` while it fails with `overloaded`, so that background work waits for client load to drop.
  * @throws ShiplogError `overloaded` if 10 s of retries did not help, or if `signal` aborts.
  */
 export async function whileOverloaded<Result>(
