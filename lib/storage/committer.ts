@@ -1,9 +1,7 @@
 /**
- * Every change to a node's data passes through the committer. It writes the change to the log, and then makes
- * it visible to reads. Commits never overlap. They have three sources:
- * - clients' writes, on a primary
- * - operations received through replication, on a replica
- * - the log records that end or begin an epoch, when the primary changes
+ * Every change to a node's data passes through the committer: clients' writes, replicated frames, and the
+ * records that end or begin an epoch. It writes the change to the log, and then makes it visible to reads.
+ * Commits never overlap.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
@@ -30,14 +28,10 @@ export interface CommitterOptions {
   readonly ackBound?: Pick<AckBoundFile, 'withdrawal'>;
   /** Called once, when the log has failed and must not take another write. */
   readonly onPoisoned: (error: ShiplogError) => void;
-  /** Called whenever a commit fails because the disk is full. */
   readonly onDiskFull: () => void;
 }
 
-/**
- * Receives the batches of operations that one commit wrote to the log. Their payload buffers are reused after
- * the call, so a listener must copy any bytes that it keeps.
- */
+/** The payloads are reused after the call, so a listener must copy any bytes that it keeps. */
 export type CommitListener = (batches: readonly Batch[]) => void;
 
 export class Committer {
@@ -66,19 +60,18 @@ export class Committer {
     return this.#writtenCount;
   }
 
-  /** The LSN of the log's last durable operation. The next commit continues from there. */
+  /** The LSN of the log's last durable operation. */
   get endLsn(): number {
     return this.#options.wal.end.lsn;
   }
 
-  /** The epoch history of the log, up to its last durable log record. */
+  /** The epoch history up to `endLsn`. */
   get history(): EpochHistory {
     return this.#options.wal.history;
   }
 
   /**
-   * Registers a listener for commits. The listener is called synchronously, right after reads can see the
-   * commit's writes.
+   * Calls the listener synchronously, right after reads can see a commit's writes.
    * @returns a function that removes the listener.
    */
   onCommitted(listener: CommitListener): () => void {
@@ -99,9 +92,8 @@ export class Committer {
     this.#isCommitting = true;
     try {
       const indexed = sources.some(needsIndexAhead) ? await this.#indexAhead(sources) : undefined;
-      // Wait for SQLite to catch up with the log, unless the commit contains a control record. Control
-      // records begin or end an epoch. A promotion writes them, and must succeed even when a full disk blocks
-      // SQLite.
+      // Control records do not wait for SQLite, because a promotion must succeed even when a full disk blocks
+      // it.
       const isData = sources.every(({ control }) => control === undefined);
       const waiting = isData ? this.#admit(sources) : undefined;
       if (waiting !== undefined) await waiting;

@@ -1,10 +1,8 @@
 import { COMMANDS } from '../base/installation.ts';
 
 /**
- * The advice that every message about damaged data includes.
- *
- * It says to promote a replica first, and that order matters. If a primary were just wiped and restarted, it
- * would create a second cluster and accept writes there.
+ * Every message about damaged data includes this advice. The promotion must come first, because a primary
+ * that is just wiped and restarted would create a second cluster.
  */
 export const DAMAGE_REMEDY =
   `where this is the primary, promote a replica first (${COMMANDS.promote} URL); ` +

@@ -58,10 +58,7 @@ const BASE_BYTES = 16 * MIB;
  * the first write.
  */
 const APPROACH_BYTES = 16 * MIB;
-/**
- * Each byte that the store has not applied yet costs disk space three times: in the log, in SQLite's WAL and
- * in the database file.
- */
+/** An unapplied byte takes space in the log, in SQLite's WAL and in the database file. */
 const COPIES = 3;
 /** At worst, each delete changes a page of its own in the table, and one in the index of deadlines. */
 const WAL_BYTES_PER_DELETE = 8 * KIB;

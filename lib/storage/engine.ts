@@ -1,12 +1,6 @@
 /**
- * The storage engine ties together the components that hold a node's data:
- * - the log
- * - the SQLite store
- * - the visible table, which is what reads see
- * - the committer, through which all writes pass
- *
- * An engine works on one generation: a directory with a database and its log. `Engine.open` runs crash
- * recovery, so an open engine is always consistent.
+ * Ties together the log, the SQLite store, the visible table and the committer of one generation.
+ * `Engine.open` runs crash recovery, so an open engine is always consistent.
  */
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
@@ -58,19 +52,12 @@ export interface EngineOptions {
   readonly current: Current;
   readonly time: ClusterTime;
   readonly logNeeds: () => LogNeeds;
-  /**
-   * Returns the free disk space. The engine uses it to decide which old log segments to keep: when space is
-   * low, it may delete segments that a replica still needs.
-   */
+  /** When space is low, the engine may delete segments that a replica still needs. */
   readonly freeBytes: () => Promise<number>;
-  /**
-   * Returns true while old log segments must not be deleted. After a failover, they may hold writes that the
-   * new primary lacks, and that have yet to be exported to a file for the operator.
-   */
+  /** Returns true while old segments must be kept, because they may hold writes for a salvage file. */
   readonly keepsLog: () => boolean;
   /**
-   * Returns true once the node is stopping. The engine then stops replaying the log into the store. The next
-   * start replays the rest.
+   * Returns true once the node is stopping. The engine then leaves the rest of the replay to the next start.
    */
   readonly isEnding: () => boolean;
   /** Called when the log or the SQLite store has failed permanently. The node must stop. */
@@ -83,8 +70,8 @@ const RETENTION_INTERVAL_MS = 60_000;
 /** On a nearly full disk, a group of writes waits at most this long for the store. A client takes 2 s for silence. */
 const APPLY_TIMEOUT_MS = 1_000;
 /**
- * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. The
- * limit equals the largest backlog of a running node: `unappliedBytesMax` plus one commit of maximum size.
+ * The replay at startup may have the largest backlog of a running node: `unappliedBytesMax` plus one commit
+ * of maximum size.
  */
 const REPLAYED_BYTES_MAX = LIMITS.unappliedBytesMax + LIMITS.groupBytesMax + LIMITS.framePayloadBytesMax;
 
@@ -207,9 +194,8 @@ export class Engine implements HotReads {
     let engine: Engine | undefined;
     try {
       await vacuumOldTable(store, logger);
-      // Checkpoint SQLite first, to learn which log records it has stored durably. The log may delete only
-      // those records. If a database reader or a full disk prevents the checkpoint, the log keeps its records
-      // until a later checkpoint.
+      // The log may delete only what a checkpoint has made durable. If a reader or a full disk prevents this
+      // checkpoint, the log keeps its records until a later one.
       const checkpointed = await store.checkpoint().catch((error: unknown) => {
         if (!isDiskFull(error)) throw error;
         return undefined;
@@ -253,8 +239,7 @@ export class Engine implements HotReads {
       await this.#waitForStore(REPLAYED_BYTES_MAX);
       this.table.show([batch]);
     }
-    // Start writing the replayed operations to SQLite at once, instead of waiting to collect more. A broken
-    // database then shows its error during startup.
+    // Apply the replayed operations at once, so that a broken database shows its error during startup.
     void this.table.appliedThrough(this.wal.end.lsn);
     if (this.wal.end.lsn > fromLsn) {
       this.#options.node.logger.info('replayed the log', {
@@ -282,9 +267,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Waits until at most `bytesMax` of the replayed operations have yet to be written to SQLite. If the disk is
-   * full, this method keeps waiting instead of throwing, because no client could receive the error during
-   * startup.
+   * Waits until SQLite lacks at most `bytesMax` of the replayed operations. It waits on a full disk too,
+   * because no client could receive the error during startup.
    */
   #waitForStore(bytesMax: number): Promise<void> {
     return retryWhileDiskFull({
@@ -387,8 +371,8 @@ export class Engine implements HotReads {
   }
 
   /**
-   * Starts the shutdown. Rejects the commits that are waiting for SQLite to catch up with the log, because
-   * they might otherwise wait forever. Those commits have written nothing yet.
+   * Rejects the commits that wait for SQLite, which might otherwise wait forever. They have written nothing
+   * yet.
    */
   beginClose(): void {
     this.#isClosed = true;
@@ -396,10 +380,7 @@ export class Engine implements HotReads {
     this.#checkpointer.beginStop();
   }
 
-  /**
-   * Closes the engine. The caller must ensure that no commit is running. The next start replays any
-   * operations that SQLite has not applied.
-   */
+  /** No commit may be running. The next start replays any operations that SQLite has not applied. */
   async close(): Promise<void> {
     this.beginClose();
     this.#retentionTimer?.cancel();

@@ -7,7 +7,7 @@ import type { TimeOfDay } from './table/time-of-day.ts';
  * methods take. The offset is valid only until the next `find` or the end of this event loop turn.
  */
 export interface CachedRows {
-  /** This buffer holds the bytes of the cached keys and values. */
+  /** The cached keys and values. */
   readonly bytes: Buffer;
   /**
    * Looks up a key whose bytes are in `source`, from `start` up to but excluding `end`.
@@ -38,10 +38,7 @@ export interface HotReads {
   readonly history: EpochHistory;
   readonly timeOfDay: Pick<TimeOfDay, 'shownDeadline'>;
   readonly visibleLsn: number;
-  /**
-   * Loads the keys' rows into memory if reading them would probably wait for the disk. Returns undefined if
-   * that is not needed. See `Store.prefetch`.
-   */
+  /** See `Store.prefetch`. */
   prefetchFromDisk(keys: readonly string[]): Promise<void> | undefined;
   /** Counts one read for the node's statistics. */
   noteRead(): void;

@@ -20,15 +20,12 @@ export interface StoreProvider {
   rewind(path: string, rewind: TableRewind): Promise<void>;
   newVerifier(): Verifier;
   /**
-   * Returns a fingerprint of a cleanly closed database file, which changes whenever the file is written.
-   * Returns undefined if the file was not closed cleanly.
+   * Returns a mark that changes whenever the database file is written, or undefined if the file was not
+   * closed cleanly.
    */
   markOf(path: string): string | undefined;
   isAsClosed(path: string, mark: string): boolean;
-  /**
-   * Returns a fingerprint of the database file. The fingerprint changes if the file is replaced. Returns
-   * undefined if the file is missing.
-   */
+  /** Returns a mark that changes if the database file is replaced, or undefined if it is missing. */
   fileMarkOf(path: string): string | undefined;
   /**
    * Checks that the database and the log of a copied directory are intact and agree with each other. Call it
@@ -38,10 +35,7 @@ export interface StoreProvider {
   findDamage(disk: Disk, current: Current): Promise<string | undefined>;
 }
 
-/**
- * Verifies snapshot files from a peer. A verifier is slow to start, so create it before downloading the
- * snapshot.
- */
+/** A verifier is slow to start, so create it before downloading the snapshot. */
 export interface Verifier {
   /**
    * @throws ShiplogError `data-directory-invalid` if the file is not the snapshot that the peer announced.
@@ -50,11 +44,7 @@ export interface Verifier {
   close(): Promise<void>;
 }
 
-/**
- * Returns the provider of SQLite stores.
- * @param idempotencyBounds the limits on the age and number of idempotency records. The defaults are 24 hours
- * and one million records.
- */
+/** @param idempotencyBounds defaults to 24 hours and one million records. */
 export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvider => ({
   create: (path, clusterId) => Promise.resolve(createSqliteDatabase(path, { clusterId })),
   open: (path) => SqliteStore.open({ path, idempotencyBounds }),

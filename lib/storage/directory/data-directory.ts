@@ -52,15 +52,10 @@ export interface Generation {
 export interface Current {
   readonly generation: Generation;
   readonly clusterId: string;
-  /**
-   * The log position of the database when it was created or installed from a snapshot. The log starts there.
-   */
+  /** The table's position when it was created or installed from a snapshot. The log starts there. */
   readonly base: LogPoint;
   readonly history: EpochHistory;
-  /**
-   * The names of old generation directories that were kept when a rejoin replaced this node's data. They stay
-   * until an operator removes them.
-   */
+  /** The old generations that a rejoin has kept. They stay until an operator removes them. */
   readonly kept: readonly string[];
   /** A restore sets the number of the new cluster's first epoch here. */
   readonly firstEpochNumber?: number;
@@ -68,10 +63,7 @@ export interface Current {
 
 export class DataDirectory {
   readonly path: string;
-  /**
-   * The database file's fingerprint from the last clean stop, if there was one. It is kept here because
-   * `open` erases it from node.json.
-   */
+  /** `Identity.closedTable` as it was before `open` erased it. */
   readonly closedTable: string | undefined;
   readonly #disk: Disk;
   readonly #logger: Logger;
@@ -135,9 +127,8 @@ export class DataDirectory {
         lockMark: stored?.lockMark ?? lock.fileMark,
       };
       const directory = new DataDirectory(disk, options.logger, path, lock, identity, current);
-      // `closedTable` records that the database was closed cleanly. Erase it, because the node is running
-      // again. The exception is a copied directory, where `closedTable` proves that the files were not copied
-      // in the middle of a write.
+      // Erase `closedTable`, because the node is running again. A copied directory keeps it as proof that the
+      // files were not copied in the middle of a write.
       //
       // Write node.json even if nothing changes, to find out early whether the directory is writable.
       if (identity.role !== null) {
@@ -172,9 +163,7 @@ export class DataDirectory {
     return hasOriginalFiles(this.#identity, { lockMark: this.#lock.fileMark, tableMark });
   }
 
-  /**
-   * Records in node.json that this node has taken over a copied data directory. Afterwards `isCopy` is false.
-   */
+  /** Records that this node has taken over a copied directory. Afterwards `isCopy` is false. */
   async own(nowMs: number): Promise<void> {
     if (!this.isCopy) return;
     const copiedMs = this.#identity.role === 'primary' ? nowMs : undefined;
@@ -182,8 +171,8 @@ export class DataDirectory {
   }
 
   /**
-   * Turns a copied data directory into a new replica that keeps the copied data. The replica gets the new id
-   * `nodeId`, because the node that it was copied from still uses the old id.
+   * Turns a copied directory into a new replica that keeps the data. It needs a new id, because the original
+   * still uses the old one.
    */
   async beginAs(nodeId: string): Promise<void> {
     await this.#setIdentity({ ...BLANK, role: 'replica', nodeId });
@@ -201,7 +190,7 @@ export class DataDirectory {
     this.#nodeFile.onDiskFailed = listener;
   }
 
-  /** True if node.json is up to date. False during a write of that file, and after a failed write. */
+  /** False during a write of node.json, and after a failed one. */
   get isIdentitySaved(): boolean {
     return this.#identity === this.#savedIdentity;
   }
@@ -225,8 +214,7 @@ export class DataDirectory {
 
   async #setIdentity(change: Partial<Identity>): Promise<void> {
     this.#identity = { ...this.#identity, ...change };
-    // Calls can overlap: for example, the node may be taken out of service while a role change is being
-    // saved. That is safe, because `#nodeFile` runs its writes one at a time.
+    // Calls may overlap, because `#nodeFile` runs its writes one at a time.
     let written = this.#identity;
     await this.#nodeFile.write(
       () => {
@@ -239,16 +227,10 @@ export class DataDirectory {
     );
   }
 
-  /**
-   * Creates an empty `gen-NNNNNN` directory (a generation) to hold a new database and its log. First removes
-   * leftover generations, such as one that an interrupted snapshot download left behind.
-   */
+  /** Creates an empty generation, after removing any that an interrupted download has left behind. */
   async newGeneration(): Promise<Generation> {
-    // Use the debug level, to avoid flooding the log output. A new replica retries every second until it gets
-    // a snapshot, and each failed attempt may leave a directory to remove.
+    // A new replica retries every second, and each attempt may leave a generation, so log at the debug level.
     await this.#removeOtherGenerations('debug');
-    // Number the new `gen-NNNNNN` directory higher than all existing ones, including those kept for the
-    // operator.
     const names = [
       ...(await this.#generationNames()),
       ...(this.#current === undefined ? [] : [this.#current.generation.name]),
@@ -262,8 +244,8 @@ export class DataDirectory {
   }
 
   /**
-   * Switches the node to another database and log, by atomically replacing the CURRENT file. The caller must
-   * sync the new database and log first, and must not call `close` until this call has finished.
+   * Switches to another generation atomically. The caller must sync its database and log first, and must not
+   * call `close` until this call has finished.
    */
   async setCurrent(current: Current): Promise<void> {
     await this.#disk.syncDirectory(current.generation.directory);
@@ -283,11 +265,9 @@ export class DataDirectory {
   }
 
   /**
-   * Leaves the node without data, by removing the CURRENT file that points to its database and log. The next
-   * `newGeneration` call deletes their files.
+   * Leaves the node without data, by removing CURRENT. The next `newGeneration` deletes the files.
    *
-   * Save the role `replica` before calling this. With any other role, the node refuses to start without
-   * CURRENT.
+   * Save the role `replica` first. With any other role, the node refuses to start without CURRENT.
    */
   async dropCurrent(): Promise<void> {
     this.#current = undefined;
@@ -308,18 +288,12 @@ export class DataDirectory {
     return (await this.#disk.list(this.path)).filter((name) => GENERATION_NAME.test(name));
   }
 
-  /**
-   * Checks that two directories are still in place:
-   * - the data directory, which must not have been removed or replaced
-   * - the subdirectory that holds the database and the log
-   * @returns the path of the missing directory, or undefined if both are in place.
-   */
+  /** Returns the path of the data directory or of the current generation, if it is no longer in place. */
   async findMissing(): Promise<string | undefined> {
     if (!(await this.#lock.isInPlace())) return this.path;
     const current = this.#current;
     if (current === undefined || (await this.#disk.exists(current.generation.walDirectory))) return undefined;
-    // The log directory is missing. Report that only if the node still uses it. The node may have switched to
-    // a new database and log during the `await` above, and deleted the old ones itself.
+    // During the `await`, the node may have switched to a new generation and deleted the old one itself.
     return this.#current === current ? current.generation.directory : undefined;
   }
 
@@ -366,10 +340,7 @@ export async function readCurrent(disk: Disk, path: string): Promise<Current | u
   return parseCurrent(path, await readDurableJson(disk, path, CURRENT_FILE));
 }
 
-/**
- * Matches the file names that are expected in a data directory: Shiplog's own files, `lost+found`, and names
- * that start with a dot.
- */
+/** The names that are expected in a data directory. */
 const OWN_NAME =
   /^(\..*|lost\+found|lock|restoring|snapshots|salvage|gen-\d{6}|(node\.json|CURRENT|members\.json|promises\.json|failover\.json)(\.tmp)?)$/;
 
@@ -396,10 +367,8 @@ function refuseUnfinishedRestore(path: string, names: readonly string[]): void {
  * - Without CURRENT, the node would create a new cluster and wipe the data.
  * - Without node.json, the node would take its role from the configuration, which may be outdated.
  *
- * A missing file is accepted in two cases:
- * - The directory has no stored role and no log segment. This means that its first start or its restore was
- *   interrupted.
- * - The node is a replica, and only CURRENT is missing. A replica can fetch its data again.
+ * There are two exceptions. A directory with no role and no log segment comes from an interrupted first start
+ * or restore. A replica that lacks only CURRENT can fetch its data again.
  */
 async function refuseLostFile(
   disk: Disk,
@@ -426,9 +395,7 @@ async function refuseLostFile(
 const TEXT_OR_NULL = v.fallback(v.nullable(v.string()), null);
 const OPTIONAL_TEXT = v.fallback(v.optional(v.string()), undefined);
 
-/**
- * The content of node.json. Only `nodeId` and `role` are required, because older releases lack other fields.
- */
+/** Only `nodeId` and `role` are required, because older releases lack other fields. */
 const STORED_IDENTITY = v.object({
   nodeId: v.string(),
   role: v.nullable(v.picklist(['primary', 'replica'])),
@@ -449,8 +416,7 @@ const STORED_IDENTITY = v.object({
   reignBeganIn: OPTIONAL_TEXT,
   earlyEpochId: OPTIONAL_TEXT,
   hasLent: v.fallback(v.optional(v.literal(true)), undefined),
-  // A `fence` entry means that this node was taken out of service and must stay so. Accept even a malformed
-  // entry, because discarding it would put the node back into service.
+  // Accept even a malformed fence, because discarding it would put the node back into service.
   fence: v.nullish(
     v.custom<Fence>(() => true),
     null,
@@ -469,10 +435,7 @@ function parseIdentity(path: string, stored: unknown): Identity | undefined {
   return fromStored(identity);
 }
 
-/**
- * The schema of the CURRENT file, which names the node's active database and log. `history` is only checked
- * to be an array here, because `EpochHistory` validates its entries.
- */
+/** `EpochHistory` validates the entries of `history`. */
 const STORED_CURRENT = v.object({
   generation: v.pipe(v.string(), v.regex(GENERATION_NAME)),
   clusterId: v.string(),

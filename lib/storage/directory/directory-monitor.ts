@@ -1,7 +1,6 @@
 /**
- * Detects that the data directory was removed, renamed, unmounted or replaced. Also watches the subdirectory
- * that holds the database and log. After such a loss, the node could keep writing to its open files, but the
- * next start would not find those writes.
+ * Detects that the data directory or its current generation was removed, renamed, unmounted or replaced. The
+ * node could keep writing to its open files, but the next start would not find those writes.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -12,17 +11,13 @@ import type { DataDirectory } from './data-directory.ts';
 import type { LossMark } from './loss-mark.ts';
 
 const CHECK_INTERVAL_MS = 1_000;
-/** The timeout of the last check before the process exits. Without it, a hung disk would block the exit. */
+/** A hung disk must not block the exit of the process. */
 const FINAL_CHECK_TIMEOUT_MS = 1_000;
 
 export interface DirectoryMonitorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'findMissing'>;
-  /**
-   * Writes a marker file if the data directory vanishes. Without the marker, the next start would create a
-   * new, empty cluster.
-   */
   readonly mark: Pick<LossMark, 'leave'>;
   /** Is called once if the directory is gone. The node must then stop. */
   readonly onGone: (error: Error) => void;
@@ -58,10 +53,8 @@ export class DirectoryMonitor {
   }
 
   /**
-   * Checks whether `failure` was caused by the loss of the data directory. This is needed because the log or
-   * SQLite may fail on a missing file before the periodic check notices the loss.
-   *
-   * If the directory is gone, leaves a marker for the next start (see `LossMark`).
+   * Checks whether the loss of the data directory caused `failure`, because the log or SQLite may fail before
+   * the periodic check notices it. If so, leaves the `LossMark`.
    * @returns an error that describes the loss, or `failure` if the directory is in place.
    */
   async reasonFor(failure: Error): Promise<Error> {

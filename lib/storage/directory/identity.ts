@@ -7,78 +7,54 @@ import type { NodeRole } from '../../protocol/status-document.ts';
 
 export interface Identity {
   readonly nodeId: string;
-  /** The node's role, or null until the first start has decided it. */
+  /** Null until the first start has decided it. */
   readonly role: NodeRole | null;
-  /** The URL of the node that this replica last followed (its upstream). */
+  /** The URL of the node that this replica last followed. */
   readonly upstreamUrl: string | null;
   /**
-   * The value that the `follow` setting (the URL to replicate from) had when `upstreamUrl` was stored. At
-   * startup, the node follows `upstreamUrl`, unless an operator has changed the setting to another value.
+   * The `follow` setting at the time when `upstreamUrl` was stored. At startup, the node follows
+   * `upstreamUrl`, unless an operator has changed the setting since.
    */
   readonly configuredFollow: string | null;
   /**
-   * Whether this replica's upstream (the node that it follows) was the primary.
-   * - True: this replica is a cluster member. After a failover, it switches to the new primary.
-   * - False: this replica was told to follow another replica.
+   * True for a member, which switches to the new primary after a failover. False for a replica that was told
+   * to follow another replica.
    */
   readonly followsPrimary: boolean;
   /**
-   * The id of the last epoch in which this node was the primary.
-   *
-   * The id shows which writes this node made itself. If a later primary lacks some of those writes, this node
-   * is allowed to export them to a file for the operator, drop them, and rejoin the cluster.
+   * The last epoch in which this node was the primary. If a later primary lacks some of this node's own
+   * writes, the node may move them to a salvage file and rejoin.
    */
   readonly reignEpochId: string | null;
-  /**
-   * The id of the first epoch in this node's latest unbroken period as the primary. That period can span
-   * several epochs, and `reignEpochId` is the last of them.
-   */
+  /** The first epoch of this node's latest unbroken period as the primary. `reignEpochId` is the last. */
   readonly reignBeganIn?: string | undefined;
   /** The epoch in which this primary streams groups before it has synced them. A clean stop removes it. */
   readonly earlyEpochId?: string | undefined;
-  /**
-   * True once this node has granted a cache lease to a gateway. A clean stop ends all leases, and clears this
-   * flag.
-   */
+  /** True once this node has granted a cache lease. A clean stop ends all leases, and clears it. */
   readonly hasLent?: true | undefined;
-  /**
-   * The reason why this node is fenced (taken out of service), or null. It is stored so that a restart does
-   * not lift the fence.
-   */
+  /** It is stored so that a restart does not lift the fence. */
   readonly fence: Fence | null;
   /**
-   * The id of the epoch that another node's promotion to primary begins. Set only if this node agreed to the
-   * promotion and afterwards replaced its own data with a snapshot.
-   *
-   * The snapshot may hold writes that the new primary lacks. This field permits this node to export those
-   * writes to a file for the operator, and to rejoin the cluster without them.
+   * The epoch that another node's promotion begins. Set only if this node agreed to the promotion, and
+   * afterwards installed a snapshot. That snapshot may hold writes that the new primary lacks, which this
+   * node may then move to a salvage file in order to rejoin.
    */
   readonly installedUnder?: string | undefined;
   /**
-   * A fingerprint of the lock file. A copy of the lock file has a different fingerprint, so a mismatch shows
-   * that this directory is a copy. Older releases did not write this field.
+   * The lock file's mark. A mismatch shows that this directory is a copy. Older releases did not write it.
    */
   readonly lockMark?: string | undefined;
-  /**
-   * Set only if this directory was copied from a primary: the wall-clock time at which a node began to use
-   * the copy.
-   */
+  /** The wall-clock time at which a node began to use this directory, if it is a copy of a primary's. */
   readonly copiedMs?: number | undefined;
-  /**
-   * How far this machine's clock is ahead of cluster time (the shared clock by which keys expire). Absent if
-   * the two have never differed enough to need a correction.
-   */
+  /** How far this machine's clock is ahead of cluster time. Absent if it has never needed a correction. */
   readonly clockAheadMs?: number | undefined;
   /** How cluster time translates to the time of day. Absent if the two have never differed. */
   readonly clockCorrections?: ClockCorrections | undefined;
-  /**
-   * The size and modification time of the database file at the last clean shutdown. If they still match at
-   * the next start, the file is unchanged.
-   */
+  /** The size and modification time of the database file at the last clean shutdown. */
   readonly closedTable?: string | undefined;
   /**
-   * A fingerprint of the database file. A copy of the file has a different fingerprint, so a mismatch shows
-   * that the file was restored from a backup. Older releases did not write this field.
+   * The database file's mark. A mismatch shows that the file was restored from a backup. Older releases did
+   * not write it.
    */
   readonly tableFile?: string | undefined;
   /** The cluster's id and the archive's URL, once this node knows that the archive has the cluster's history. */
@@ -91,7 +67,6 @@ export interface Identity {
 
 export type ArchiveFacts = Pick<Identity, 'archivedIn' | 'archiveRootMark' | 'encryptedIn'>;
 
-/** The initial content of node.json for a new node. Only the node id is missing. */
 export const BLANK = {
   role: null,
   upstreamUrl: null,
@@ -110,14 +85,11 @@ export interface Fence {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node was taken out of service because it and its upstream have different log checksums. Both
-   * logs should hold the same operations, so one of the logs is damaged. Reconnecting would not help.
+   * True if this node and its upstream have different chains for the same operations. One of the logs is
+   * damaged, so reconnecting would not help.
    */
   readonly isDamage?: boolean;
-  /**
-   * True if this node was taken out of service because its upstream node belongs to another cluster. This
-   * node's own data and its own cluster may be perfectly healthy.
-   */
+  /** True if the upstream belongs to another cluster. This node's own data and cluster may be healthy. */
   readonly isForeign?: boolean;
 }
 
@@ -162,7 +134,7 @@ export type IdentityChange =
       readonly kind: 'following';
       readonly upstream: Pick<Identity, 'upstreamUrl' | 'configuredFollow' | 'followsPrimary'>;
     }
-  /** The node is taken out of service, or with null is put back. */
+  /** The node is fenced, or with null is put back into service. */
   | { readonly kind: 'fence'; readonly fence: Fence | null }
   /** The node notes facts that have no bearing on its role. */
   | { readonly kind: 'note'; readonly facts: Partial<Pick<Identity, NotedField>> };

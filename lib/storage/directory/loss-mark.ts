@@ -1,9 +1,6 @@
 /**
- * Remembers that a data directory disappeared while its node was running. The node leaves a marker file
- * beside the missing directory.
- *
- * Without the marker, the next start would find no data and create a new, empty cluster. But the data may
- * only have been renamed or unmounted.
+ * A marker file that a running node leaves beside its data directory if that disappears. The data may only
+ * have been renamed or unmounted, and without the marker the next start would create a new, empty cluster.
  */
 import { basename, dirname, join, relative } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
@@ -22,17 +19,15 @@ export class LossMark {
   async leave(): Promise<void> {
     for (const place of this.#places()) {
       const directory = dirname(place);
-      // Write the marker file only into a directory that still exists. Recreating a missing one would get in
-      // the way of an operator who wants to move or mount the original back.
+      // Recreating a missing directory would hinder an operator who wants to move or mount the original back.
       if (!(await this.#disk.exists(directory))) continue;
       return writeDurableJson(this.#disk, directory, basename(place), { lostDataDirectory: this.#path });
     }
   }
 
   /**
-   * Throws if a marker file says that the data directory vanished during an earlier run. Call this method
-   * when the node has no data and is about to create a new cluster.
-   * @throws ShiplogError `data-directory-invalid`.
+   * Call this before a node without data creates a new cluster.
+   * @throws ShiplogError `data-directory-invalid` if there is a marker.
    */
   async refuseEmptyPlace(): Promise<void> {
     const mark = await this.#find();
@@ -56,9 +51,7 @@ export class LossMark {
     return undefined;
   }
 
-  /**
-   * Yields the possible paths of the marker file: beside the data directory, then beside each of its parents.
-   */
+  /** Yields the marker's possible paths: beside the data directory, then beside each of its parents. */
   *#places(): Generator<string> {
     for (let below = this.#path; dirname(below) !== below; below = dirname(below)) {
       const directory = dirname(below);

@@ -114,13 +114,11 @@ async function setMark(disk: Disk, markPath: string): Promise<void> {
 }
 
 async function adopt(directory: DataDirectory, generation: Generation, state: RestoredState): Promise<void> {
-  // First point the CURRENT file at the restored data, and only then save the role `primary`. A crash
-  // between the two steps leaves data without a role, and such a node starts as a primary. The opposite
-  // order could leave a role without data, and such a node refuses to start.
+  // CURRENT comes before the role. After a crash in between, a node with data and no role starts as a
+  // primary, whereas one with a role and no data would refuse to start.
   await directory.setCurrent(restoredCurrent(generation, state));
-  // Record the database file's size and modification time (`closedTable`), as a clean shutdown does.
-  // Someone may copy the directory before a node has run on it. If the copied file still has this size and
-  // time, the node knows that the copy is consistent.
+  // Record `closedTable` as a clean shutdown does. If the directory is copied before a node has run on it,
+  // that shows the copy to be consistent.
   const closedTable = markOfClosedTable(generation.databasePath);
   await directory.changeIdentity({ kind: 'note', facts: { closedTable, ...state.time } });
   await directory.changeIdentity({ kind: 'founded' });

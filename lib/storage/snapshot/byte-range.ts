@@ -6,10 +6,8 @@ export type RequestedRange =
   | { readonly kind: 'unsatisfiable' };
 
 /**
- * Parses a Range header. As the RFC allows, the result is the whole file if the header:
- * - is malformed,
- * - uses a unit other than bytes, or
- * - lists several ranges.
+ * As the RFC allows, a header that is malformed, has another unit or lists several ranges selects the whole
+ * file.
  */
 export function parseByteRange(header: string | undefined, sizeBytes: number): RequestedRange {
   const match = /^\s*bytes\s*=\s*(\d{0,15})\s*-\s*(\d{0,15})\s*$/i.exec(header ?? '');

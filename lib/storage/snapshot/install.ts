@@ -1,7 +1,4 @@
-/**
- * Verifies snapshot files and restores backups. This module does not switch a node to the new database. The
- * node does that itself, by updating the file CURRENT, which points to the database in use.
- */
+/** Verifies snapshot files and restores backups. The caller switches the node to the new database. */
 import { dirname } from 'node:path';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { assert, isShiplogError, ShiplogError } from '../../base/errors.ts';
@@ -19,10 +16,7 @@ export interface ExpectedSnapshot extends LogPoint {
   readonly epoch: { readonly number: number; readonly id: string };
 }
 
-/**
- * Verifies snapshots in a worker thread. The constructor starts the thread. Create the verifier during the
- * download, so that the thread is ready when the file is complete.
- */
+/** Verifies snapshots in a worker thread, which the constructor starts. */
 export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
@@ -86,10 +80,8 @@ export async function identifyBackup(path: string): Promise<void> {
 }
 
 /**
- * Copies a backup to create the database of a new cluster. The backup file is not changed.
- *
- * The copy has the same rows and log position, but a new cluster id. Nodes of the old cluster therefore can't
- * mistake the copy for their own data. The first node that starts with the copy begins a new epoch.
+ * Copies a backup to create the database of a new cluster, with the same rows and log position. The backup
+ * file is not changed.
  * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {
@@ -105,8 +97,7 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   // Remove the files of an earlier attempt: SQLite would replay a left-over journal into the new copy.
   for (const suffix of ['', '-journal', '-wal', '-shm']) await disk.remove(temporary + suffix);
   await copyFile(disk, snapshotPath, temporary);
-  // Copy SQLite's -wal file too. If the backup is the database of a killed node, that file holds the last
-  // transactions.
+  // If the backup is the database of a killed node, its -wal file holds the last transactions.
   if (await disk.exists(`${snapshotPath}-wal`)) {
     await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
   }

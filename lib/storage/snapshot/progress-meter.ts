@@ -35,7 +35,7 @@ export class ProgressMeter {
     const atMs = this.#clock.monotonicMs();
     if (atMs - this.#samples.at(-1)!.atMs < SAMPLE_INTERVAL_MS) return;
     this.#samples.push({ atMs, doneBytes: this.#doneBytes });
-    // Drop old samples. Keep one from before the averaging window, as the starting point for the rate.
+    // Keep one sample from before the window, as the starting point for the rate.
     while (this.#samples.length > 2 && this.#samples[1]!.atMs < atMs - WINDOW_MS) this.#samples.shift();
   }
 

@@ -1,6 +1,6 @@
 /**
- * Streams a range of a file as a response body. Each chunk is read on demand into the same buffer. So even a
- * slow reader costs only one chunk of memory, and a transfer creates no garbage.
+ * Streams a range of a file as a response body. Each chunk is read on demand into the same buffer, so a
+ * transfer holds one chunk of memory and creates no garbage.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -90,8 +90,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
     if (this.#released) return;
     this.#released = true;
     this.#options.signal?.removeEventListener('abort', this.#onAbort);
-    // Wait for the read in progress before closing the file. A closed descriptor could be reused for another
-    // file.
+    // Wait for the running read, because a closed descriptor could be reused for another file.
     await this.#reading;
     this.#options.onReleased(this.#offset === this.#options.endByte);
     await this.#options.file.close();

@@ -1,9 +1,9 @@
 /**
  * Downloads a snapshot from a peer into a complete, verified and durable file.
  *
- * After an interruption, the download requests only the rest of the snapshot. If the peer no longer has that
- * snapshot, the peer sends a newer one, and the download starts over. `onBegin` reports the newer snapshot to
- * the caller, which then has to fetch the log from that snapshot's position.
+ * After an interruption, the download requests only the rest. If the peer no longer has that snapshot, it
+ * sends a newer one, and the download starts over. The caller learns this from `onBegin`, and must then fetch
+ * the log from the newer position.
  */
 import { createHash, type Hash } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -26,17 +26,14 @@ import {
 } from './snapshot-headers.ts';
 
 /**
- * Asks the peer to answer within this time, even if it is still creating the snapshot. The time is well below
- * `LIMITS.peerSilentMs`, after which the download treats the connection as broken.
+ * The peer answers within this time, even while it is making the snapshot. It is well below
+ * `LIMITS.peerSilentMs`, after which the connection counts as broken.
  */
 const PREFERRED_WAIT_S = 5;
 const ATTEMPTS_WITHOUT_PROGRESS_MAX = 10;
 const BACKOFF_MS = 100;
 const BACKOFF_MS_MAX = 5_000;
-/**
- * The download starts a background sync each time it has stored this many bytes. The download pauses if the
- * previous sync is still running at that point. So at most twice this amount is ever unsynced.
- */
+/** The bytes between two background syncs. At most twice this amount is ever unsynced. */
 const SYNC_BYTES = 32 * MIB;
 
 export interface SnapshotDownloadOptions {
@@ -46,9 +43,7 @@ export interface SnapshotDownloadOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly baseUrl: string;
-  /**
-   * The snapshot must include all writes up to this log position. If omitted, any recent snapshot will do.
-   */
+  /** The position that the snapshot must include. If omitted, any recent snapshot will do. */
   readonly min?: string;
   /** Extra headers for every request, with lower-case names. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -57,19 +52,18 @@ export interface SnapshotDownloadOptions {
   /** The path of the incomplete file, which nothing else may use. The default is `<path>.part`. */
   readonly partPath?: string;
   /**
-   * The download calls this before it stores the first byte of the snapshot. It calls this again if the peer
-   * switches to a different snapshot. If the callback throws, the download fails.
+   * Called before the first byte is stored, and again if the peer switches to another snapshot. If it throws,
+   * the download fails.
    */
   readonly onBegin?: (description: SnapshotDescription) => void | Promise<void>;
   /**
-   * The download calls this with a `reason` when an attempt fails without receiving any bytes. `refusal` is
-   * the peer's error response, if there was one. When the peer responds normally, the download calls this
-   * with undefined.
+   * Called with a `reason` when an attempt fails without receiving any bytes, and with undefined when the
+   * peer responds normally. `refusal` is the peer's error response.
    */
   readonly onStalled?: (reason: string | undefined, refusal?: ShiplogError) => void;
   /** The download fails after this many consecutive attempts that receive no bytes. */
   readonly attemptsWithoutProgressMax?: number;
-  /** The number of bytes to receive between two background syncs. These syncs keep the final sync short. */
+  /** The bytes between two background syncs, which keep the final sync short. */
   readonly syncBytes?: number;
   readonly signal?: AbortSignal;
 }
@@ -79,10 +73,9 @@ export interface DownloadedSnapshot extends SnapshotDescription {
   readonly sha256: string;
 }
 
-/** The state of a partly downloaded snapshot. */
 interface PartialFile {
   readonly description: SnapshotDescription;
-  /** The file's ETag. It is a temporary id until the peer has computed and reported the file's SHA-256. */
+  /** It is temporary until the peer has reported the file's SHA-256. */
   etag: string;
   readonly file: DiskFile;
   /** The running SHA-256 of the bytes stored so far. */
@@ -109,14 +102,10 @@ export class SnapshotDownload {
   }
 
   /**
-   * Downloads the snapshot. Resolves once the file is at `path`, is synced, and has the announced size and
-   * SHA-256.
-   * @throws
-   * - ShiplogError `peer-protocol` if the bytes arrived damaged
-   * - ShiplogError `timeout` after too many attempts
-   * - ShiplogError `disk-full`
-   * - the error with which the peer refused the request
-   * - an error from `onBegin`, or the signal's abort reason
+   * Resolves once the file is at `path`, is synced, and has the announced size and SHA-256.
+   * @throws ShiplogError `peer-protocol` if the bytes arrived damaged, `timeout` after too many attempts, or
+   *   `disk-full`.
+   * @throws the peer's refusal, an error from `onBegin`, or the signal's abort reason.
    */
   async run(): Promise<DownloadedSnapshot> {
     const { disk, path } = this.#options;
@@ -208,8 +197,8 @@ export class SnapshotDownload {
   }
 
   /**
-   * Asks the peer for the file's SHA-256, which the peer may not have known when it began to send the file.
-   * The hash is needed to verify the file. It is also the ETag for resuming an interrupted transfer.
+   * Asks for the file's SHA-256, which the peer may not have known when it began to send. The download needs
+   * it to verify the file, and to resume.
    */
   async #fetchDigest(partial: PartialFile, signal: AbortSignal): Promise<AttemptOutcome> {
     const response = await this.#request(
@@ -254,8 +243,7 @@ export class SnapshotDownload {
     const body = await this.#awaitPeer(readBody(response.body, LIMITS.controlPayloadBytesMax), signal);
     if (response.status === 202) return { kind: 'wait' };
     const error = errorFromProblem(response.status, body);
-    // Retry temporary server errors, except `disk-full`. Errors from other software, such as a proxy's 502,
-    // have the code `peer-protocol`. They count as temporary if their status is 5xx.
+    // An error from other software, such as a proxy's 502, has the code `peer-protocol`.
     const isTransient =
       response.status >= 500 && (error.code === 'peer-protocol' || ERROR_KINDS[error.code].retryable);
     if (isTransient && error.code !== 'disk-full') {
@@ -264,10 +252,7 @@ export class SnapshotDownload {
     throw error;
   }
 
-  /**
-   * Returns the file to write the response body to. That is the partly downloaded file if the response
-   * continues it, and otherwise a new file.
-   */
+  /** Returns the partial file if the response continues it, and otherwise a new one. */
   async #accept(response: TransportResponse): Promise<PartialFile> {
     const { fromByte, sizeBytes } = readSnapshotExtent(response.status, response.headers);
     const etag = readSnapshotEtag(response.headers);
@@ -336,8 +321,7 @@ export class SnapshotDownload {
         );
       }
       const written = writeFully(partial.file, partial.heldBytes, value);
-      // Hash the chunk while it is being written. If the write fails, the download fails and the hash is
-      // unused.
+      // Hash the chunk while it is being written. A failed write fails the whole download.
       partial.hash.update(value);
       await written;
       partial.heldBytes += value.length;
@@ -349,24 +333,18 @@ export class SnapshotDownload {
   }
 
   /**
-   * Waits for the previous background sync, and starts the next one. The wait keeps the download from
-   * outrunning the disk.
-   *
-   * Throws if the previous sync failed. Retrying would be unsafe, because a second sync can report success
-   * even though the bytes are lost.
+   * Starts the next background sync once the previous one has ended, so that the download can't outrun the
+   * disk. A failed sync is not retried, because a second one can report success although the bytes are lost.
    */
   async #beginSync(partial: PartialFile): Promise<void> {
     await partial.syncing;
     partial.syncedBytes = partial.heldBytes;
     partial.syncing = partial.file.sync();
-    // Prevent an unhandled rejection. A failed sync is still thrown later, where `partial.syncing` is
-    // awaited.
+    // A failure is thrown later, where `syncing` is awaited.
     partial.syncing.catch(() => {});
   }
 
-  /**
-   * Awaits a response or chunk from the peer. A timeout or a transport error becomes `TransferInterrupted`.
-   */
+  /** Turns a timeout or a transport error into `TransferInterrupted`. */
   #awaitPeer<Value>(promise: Promise<Value>, signal: AbortSignal): Promise<Value> {
     return new Promise((resolve, reject) => {
       const onAbort = (): void => finish(() => reject(signal.reason as Error));
@@ -391,8 +369,7 @@ export class SnapshotDownload {
       await this.#partial?.file.close();
       await this.#options.disk.remove(this.#partPath);
     } catch (error) {
-      // Log this error instead of throwing it, so that the caller gets the error that ended the download. The
-      // next download removes the partial file.
+      // The caller needs the error that ended the download. The next download removes the partial file.
       this.#options.logger.warn('a partial snapshot could not be removed', { error: messageOf(error) });
     }
   }

@@ -19,10 +19,9 @@ export interface SnapshotDescription extends LogPoint {
 export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
 
 /**
- * A client sends `Prefer: undigested` to get a snapshot before the server has computed its SHA-256.
- *
- * The response may then have a temporary ETag instead of the usual one, which is the SHA-256. To learn the
- * SHA-256 later, the client sends `HEAD /snapshot` with the temporary ETag in `If-Match`.
+ * With `Prefer: undigested`, a client gets a snapshot before the server has computed its SHA-256, and so
+ * perhaps with a temporary ETag. It learns the SHA-256 later from `HEAD /snapshot` with that ETag in
+ * `If-Match`.
  */
 export const UNDIGESTED = 'undigested';
 
@@ -30,9 +29,7 @@ export function etagOf(sha256: string): string {
   return `"sha256-${sha256}"`;
 }
 
-/**
- * Returns the hex SHA-256 in an ETag, or undefined for the temporary ETag of a file that is not hashed yet.
- */
+/** Returns the hex SHA-256 in an ETag, or undefined for a temporary ETag. */
 export function sha256Of(etag: string): string | undefined {
   return /^"sha256-([0-9a-f]{64})"$/.exec(etag)?.[1];
 }
@@ -74,7 +71,7 @@ export function snapshotHeaders(description: SnapshotDescription, etag: string):
   };
 }
 
-/** Returns the headers for a 304 response: a copy of `all` without the headers that describe the body. */
+/** Returns the headers for a 304 response. */
 export function unchangedHeaders(all: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(all).filter(([name]) => !name.startsWith('content-') && name !== 'accept-ranges'),
@@ -86,10 +83,7 @@ export function readSnapshotEtag(headers: Readonly<Record<string, string>>): str
   return match(headers, 'etag', /^"(?:sha256-[0-9a-f]{64}|interim-[\w-]{1,64})"$/)[0];
 }
 
-/**
- * Reads the description of a snapshot from the response headers.
- * @throws ShiplogError `peer-protocol` if a header is missing or malformed. The error names the header.
- */
+/** @throws ShiplogError `peer-protocol` if a header is missing or malformed. */
 export function readSnapshotHeaders(
   headers: Readonly<Record<string, string>>,
   sizeBytes: number,
@@ -108,9 +102,6 @@ export function readSnapshotHeaders(
   };
 }
 
-/**
- * Reads the start offset and file size from `Content-Length` (status 200) or `Content-Range` (status 206).
- */
 export function readSnapshotExtent(
   status: number,
   headers: Readonly<Record<string, string>>,

@@ -3,8 +3,8 @@
  *
  * Requests share files. A request that arrives during an export or shortly after it gets that export's file.
  *
- * A client resumes an interrupted transfer by naming the file's ETag. The client never gets the rest of a
- * different file: it either continues the same file or starts over with a new one.
+ * A client resumes a transfer by naming the file's ETag. It then continues the same file or starts over, and
+ * never gets the rest of a different one.
  */
 import { isShiplogError, messageOf, ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -28,29 +28,17 @@ import {
   unchangedHeaders,
 } from './snapshot-headers.ts';
 
-/**
- * The usual limit on the number of snapshot files. Two files allow a new export while a slow client is still
- * downloading the old file. `FILES_MAX` explains when this limit is exceeded.
- */
+/** The usual limit. Two files allow a new export while a slow client is still downloading the old one. */
 const FILES_KEPT = 2;
-/**
- * At most this many snapshot files exist for backup clients. The usual limit (`FILES_KEPT`) is exceeded only
- * if all files are being downloaded, and a new request needs newer data than they hold.
- */
+/** The limit if all files are being downloaded, and a backup client needs newer data than they hold. */
 const FILES_MAX = 3;
-/**
- * The limit on the number of snapshot files when the request comes from a joining node. It is one higher than
- * the limit for backup clients (`FILES_MAX`), so that backup downloads can't block a join.
- */
+/** A joining node may have one more, so that backup downloads can't block a join. */
 const FILES_MAX_FOR_NODES = 4;
 /** A new snapshot file is reused for this long, unless a request needs writes that the file may lack. */
 const FRESH_MS = 5_000;
 /** An unused file is kept this long, so that a client can resume an interrupted transfer. */
 const IDLE_MS_MAX = 10 * 60_000;
-/**
- * When disk space is short, a snapshot file may be removed once it has been unused for this long. The delay
- * gives a node time to resume an interrupted download.
- */
+/** When disk space is short, an unused file is still kept this long, so that a node can resume. */
 const RESUMED_MS_MAX = 10_000;
 /** A reader that has read nothing for this long counts as stalled, and its file may be removed. */
 const STALLED_MS = 60_000;
@@ -84,10 +72,7 @@ interface ServedFile {
   readonly interimEtag: string;
   /** Resolves to this file once its SHA-256 is computed. */
   readonly digested: Promise<ServedFile>;
-  /**
-   * The store from which the file was made. The file must not be served after the node has replaced this
-   * store, because the new store may have a different history.
-   */
+  /** A file must not be served once the node has replaced this store, because the history may differ. */
   readonly store: Store;
   readonly madeAtMs: number;
   lastUsedMs: number;
@@ -177,10 +162,7 @@ export class SnapshotService {
     return file === undefined ? undefined : Promise.resolve(file);
   }
 
-  /**
-   * Returns a snapshot file, and exports a new one if no existing file is recent enough.
-   * @param throughLsn the file must include all writes up to this LSN. If undefined, any recent file will do.
-   */
+  /** Returns a file that includes `throughLsn`, or any recent one. Exports a new file if necessary. */
   async #fileWith(throughLsn: number | undefined): Promise<ServedFile> {
     await this.#options.untilApplied(Math.max(throughLsn ?? 0, this.#options.logStartLsn()));
     for (;;) {
@@ -196,16 +178,14 @@ export class SnapshotService {
         return await this.#exporting!.file;
       }
       const file = await this.#exporting.file;
-      // Another request started this export, so the file may lack some of the writes up to `throughLsn`. In
-      // that case, loop and export again.
+      // Another request started this export, so the file may be too old for this one.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
     }
   }
 
   #isRecentEnough({ snapshot, store, madeAtMs }: ServedFile, throughLsn: number | undefined): boolean {
     const { clock, logStartLsn } = this.#options;
-    // Never reuse a snapshot that is older than the start of the log. A node that installed it could not
-    // catch up, because the log lacks the operations that directly follow the snapshot.
+    // A node could not catch up from a snapshot that is older than the start of the log.
     if (snapshot.lsn < logStartLsn()) return false;
     if (throughLsn !== undefined) return snapshot.lsn >= throughLsn;
     return clock.monotonicMs() - madeAtMs <= FRESH_MS || isCurrent(snapshot, store);
@@ -272,11 +252,8 @@ export class SnapshotService {
   }
 
   /**
-   * Makes room for a new snapshot file. Removes unused files until fewer than `FILES_KEPT` remain.
-   *
-   * If too many files are still in use, this method reuses the newest file instead, on two conditions:
-   * - The request has no `throughLsn`.
-   * - The log still has all operations that follow the snapshot.
+   * Removes unused files until fewer than `FILES_KEPT` remain. If too many are in use, a request without
+   * `throughLsn` reuses the newest, provided that the log still continues it.
    * @returns the file to reuse, or undefined if a new file may be created.
    * @throws ShiplogError `overloaded` if no file can be reused and no further file is allowed.
    */
@@ -315,10 +292,7 @@ export class SnapshotService {
   }
 
   /**
-   * Returns true if a client may still need the file:
-   * - Its SHA-256 is still being computed. A client that has all the bytes may be waiting for the hash.
-   * - A request is opening it.
-   * - A client is reading it and has not stalled.
+   * A file without its SHA-256 counts as in use, because a client with all the bytes may be waiting for it.
    */
   #isInUse({ etag, interimEtag, opening, readers }: ServedFile): boolean {
     const stalledBeforeMs = this.#options.clock.monotonicMs() - STALLED_MS;
@@ -330,8 +304,8 @@ export class SnapshotService {
   }
 
   /**
-   * Resolves to the file when it is ready, or to undefined if the request's `Prefer: wait` time runs out
-   * first. The export continues even if the request times out or is aborted.
+   * Resolves to undefined if the request's `Prefer: wait` time runs out first. The export continues even if
+   * the request times out or is aborted.
    */
   #waitFor(file: Promise<ServedFile>, request: TransportRequest): Promise<ServedFile | undefined> {
     const { signal } = request;
@@ -368,11 +342,8 @@ export class SnapshotService {
         body: bodyOf(),
       };
     }
-    // Honor a Range header only if the request names this file's ETag. Otherwise the client might append the
-    // end of this snapshot to the start of an older one.
-    //
-    // For example, `curl -C -` tries to resume without an ETag. The server responds with the whole file, so
-    // curl reports an error instead of mixing two files.
+    // Honor a Range header only if the request names this file's ETag. A client such as `curl -C -` might
+    // otherwise append the end of this snapshot to the start of an older one.
     const isNamed = headers['if-range'] === file.etag || (headers['if-match'] ?? '').includes(file.etag);
     const range = parseByteRange(isNamed ? headers['range'] : undefined, snapshot.sizeBytes);
     if (range.kind === 'unsatisfiable') return unsatisfiable(snapshot.sizeBytes);
@@ -409,7 +380,7 @@ export class SnapshotService {
         if (complete) metrics.snapshotsServed.increment();
       },
     });
-    // The client may have disconnected while the file was being opened. In that case, register no reader.
+    // The client may have disconnected while the file was being opened.
     if (signal?.aborted !== true) file.readers.add(body);
     return body;
   }
@@ -452,11 +423,9 @@ export function prefersUndigested({ headers }: TransportRequest): boolean {
 }
 
 /**
- * Returns true if this request may be served a recent snapshot that lacks the latest writes. That is the case
- * for two kinds of clients:
- * - A new replica. It fetches the missing writes from the log afterwards.
- * - A client that polls with `Prefer: wait`. Under constant writes, each snapshot would be outdated by the
- *   next poll, so the client would never get one.
+ * Returns true if a recent snapshot that lacks the latest writes will do. A new replica fetches those from
+ * the log. A client that polls with `Prefer: wait` would otherwise never get a snapshot under constant
+ * writes.
  */
 export function takesRecentFile(request: TransportRequest): boolean {
   return prefersUndigested(request) || preferredWaitS(request) !== undefined;

@@ -22,10 +22,7 @@ export interface FrameHeader {
   readonly chain: number;
 }
 
-/**
- * Turns a log segment's random salt into a seed. The CRC-32 of each record header in the segment starts from
- * this seed. Callers compute the seed once per segment or replication stream.
- */
+/** Turns a segment's salt into the seed of the CRC-32 of each record header in that segment. */
 export function saltSeed(salt: Uint8Array): number {
   return crc32(salt);
 }
@@ -49,8 +46,8 @@ export interface FrameContent {
 }
 
 /**
- * Encodes a batch of operations as one log record (a frame), and writes it into `target` at `offset`.
- * @returns the offset after the frame, and the log's running checksum including the frame.
+ * Encodes a frame into `target` at `offset`.
+ * @returns the offset and the chain after the frame.
  */
 export function encodeFrame(
   frame: FrameContent,
@@ -79,10 +76,8 @@ export function encodeFrame(
 }
 
 /**
- * Computes a frame header's checksum and writes it into the header.
- *
- * `seed` comes from the segment file's random salt, so this checksum differs between nodes. The rest of the
- * frame is identical on all nodes.
+ * Writes a frame header's checksum. It depends on the segment's salt, and so differs between nodes. The rest
+ * of the frame is identical on all of them.
  */
 export function sealFrameHeader(target: Buffer, offset: number, seed: number): void {
   target.writeUInt32LE(crc32(target.subarray(offset, offset + CHECKED_BYTES), seed), offset + CHECKED_BYTES);
@@ -101,8 +96,7 @@ export function decodeFrameHeader(source: Buffer, offset: number, seed: number):
     wallMs: readU64(source, offset + 32),
     chain: source.readUInt32LE(offset + 40),
   };
-  // Check the bounds of the fields even though the checksum matches: a hostile peer can compute checksums
-  // too.
+  // A hostile peer can compute checksums too, so check the bounds of the fields.
   const isWithinBounds =
     header.payloadBytes >= 8 &&
     header.payloadBytes <= LIMITS.framePayloadBytesMax &&
@@ -117,18 +111,12 @@ export function decodeFrameHeader(source: Buffer, offset: number, seed: number):
   return isWithinBounds ? header : undefined;
 }
 
-/**
- * Extends the log's running checksum (`chainBefore`) over one frame. `frame` holds the header and the
- * payload.
- */
+/** `frame` holds the header and the payload. */
 export function chainOfFrame(frame: Buffer, chainBefore: number): number {
   return crc32(frame.subarray(FRAME_HEADER_BYTES), chainOverHeader(frame, 0, chainBefore));
 }
 
-/**
- * Extends the log's running checksum (`chainBefore`) over a frame's header only. The caller must add the
- * payload with `crc32(payload, result)`.
- */
+/** Extends the chain over a frame's header. The caller adds the payload with `crc32(payload, result)`. */
 export function chainOverHeader(source: Buffer, offset: number, chainBefore: number): number {
   return crc32(source.subarray(offset, offset + CHAINED_BYTES), chainBefore);
 }

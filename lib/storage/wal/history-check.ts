@@ -4,12 +4,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { ControlOperation, EpochEndOperation } from '../../protocol/operation.ts';
 
 /**
- * Returns the epoch history after one more log record (a frame).
- *
- * An epoch-begin record states where the previous epoch ended, as an LSN and a log checksum:
- * - The LSN must be the one just before the frame.
- * - The checksum must equal `frame.chainBefore` (the log's checksum before the frame), if that is given.
- * @param control the epoch-begin or epoch-end record in the frame, if any.
+ * Returns the epoch history after one more frame. An epoch-begin record must name the LSN just before the
+ * frame as the previous epoch's end, and `chainBefore` if that is given.
  * @throws ShiplogError `history-diverged` if the frame's epoch does not continue the history.
  */
 export function historyAfter(
@@ -47,12 +43,11 @@ export function historyAfter(
 }
 
 /**
- * Checks the order of the epoch-end and epoch-begin records in the log. There are two rules:
- * - After an epoch-end record, the next record must be an epoch-begin record.
- * - If an epoch begins with a planned handover (switchover), the previous record must be an epoch-end record.
+ * Checks that an epoch-begin record follows each epoch-end record, and that an epoch-end record precedes each
+ * switchover.
  * @param ended the previous record, if that is an epoch-end record.
  * @param isBeforeKnown false if the previous record is unknown. The second rule is then not checked.
- * @returns the current record (`control`) if it is an epoch-end record.
+ * @returns `control` if it is an epoch-end record.
  * @throws ShiplogError `history-diverged` if a rule is broken.
  */
 export function endAfter(

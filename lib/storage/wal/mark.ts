@@ -17,12 +17,11 @@ const KINDS: readonly (MarkKind | undefined)[] = [undefined, 'sync', 'clean-stop
 
 export interface Mark {
   readonly kind: MarkKind;
-  /** The position up to which the log had been synced when this record was written. */
   readonly durable: LogPoint;
 }
 
 /**
- * Encodes a mark (a record that states how far the log is synced) into `target` at `offset`.
+ * Encodes a mark into `target` at `offset`.
  * @param position the offset that the mark will have in its segment file.
  * @returns the offset in `target` after the mark.
  */
@@ -56,10 +55,7 @@ export function decodeMark(source: Buffer, offset: number, position: number, see
   return { kind, durable: { lsn, chain: source.readUInt32LE(offset + 16) } };
 }
 
-/**
- * Searches `source` at every byte position for marks, the records that state how far the log was synced.
- * @param start the file offset from which `source` was read.
- */
+/** Searches every byte position of `source`, which was read from the file offset `start`. */
 export function* findMarks(
   source: Buffer,
   start: number,

@@ -1,13 +1,10 @@
-/**
- * Decides which log segments may be removed. This module does no I/O: the caller removes them, oldest first.
- */
+/** Decides which log segments may be removed. The caller removes them, oldest first. */
 import { LIMITS } from '../../base/limits.ts';
 
 export interface RetainedSegment {
-  /** The LSN of the segment's last operation. */
   readonly lastLsn: number;
   readonly sizeBytes: number;
-  /** When this segment was closed. It is measured on the same clock as `RetentionState.nowMs`. */
+  /** When this segment was closed, on the clock of `RetentionState.nowMs`. */
   readonly endedMs: number;
 }
 
@@ -20,14 +17,11 @@ export interface RetentionRules {
 
 /** The parts of the log that followers and open readers still need. */
 export interface LogNeeds {
-  /**
-   * The LSN that the slowest follower or open reader has reached, or null if there are no followers or
-   * readers. The log after this LSN is still needed.
-   */
+  /** The LSN that the slowest follower or open reader has reached, or null if there is none. */
   readonly neededAfterLsn: number | null;
   /**
-   * The LSN that the slowest open reader has reached, or null if there is no reader. If a segment with higher
-   * LSNs is removed, that reader must restart from a snapshot.
+   * The LSN that the slowest open reader has reached, or null if there is none. If it loses the log after
+   * that, it must restart from a snapshot.
    */
   readonly readAfterLsn: number | null;
 }
@@ -36,7 +30,7 @@ export interface RetentionState extends LogNeeds {
   /** All segments except the active one, oldest first. */
   readonly closedSegments: readonly RetainedSegment[];
   readonly activeBytes: number;
-  /** The LSN up to which SQLite is durable. A segment that reaches above this LSN is never removed. */
+  /** The LSN up to which SQLite is durable. */
   readonly checkpointedLsn: number;
   /** The free space on the log's disk. */
   readonly freeBytes: number;
@@ -46,20 +40,15 @@ export interface RetentionState extends LogNeeds {
 /**
  * Returns how many of the oldest segments may be removed.
  *
- * A segment is always kept until SQLite has checkpointed all its operations.
+ * A segment is always kept until SQLite has checkpointed all its operations. After that, it is kept while the
+ * newer segments total less than `bytesMin`, while it is younger than `msMin`, or while a follower needs it.
  *
- * After that, it is normally kept if any of these is true:
- * - The newer segments total less than `bytesMin`.
- * - It is younger than `msMin`.
- * - A follower still needs it.
+ * But a lagging follower must not fill the disk. So the segment goes anyway once the newer segments total
+ * `bytesMax`. It also goes once they total `bytesMin`, if it is older than `msMax` or the disk is low on
+ * space.
  *
- * But a lagging follower must not fill the disk. So the segment is removed anyway in these cases:
- * - The newer segments total at least `bytesMax`.
- * - The newer segments total at least `bytesMin`, and the segment is older than `msMax`.
- * - The newer segments total at least `bytesMin`, and the disk is low on space.
- *
- * The log itself must not fill the disk either. While the disk is short of space, only a follower keeps a segment,
- * or a `bytesMin` above the default, with which an operator has asked for that log.
+ * The log itself must not fill the disk either. While the disk is short of space, only a follower keeps a
+ * segment, or a `bytesMin` above the default, with which an operator has asked for that log.
  */
 export function planRetention(state: RetentionState, rules: RetentionRules): number {
   let newerBytes =

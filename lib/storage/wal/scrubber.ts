@@ -22,10 +22,7 @@ export interface ScrubberOptions {
   readonly onFailed: (error: unknown) => void;
 }
 
-/**
- * The scrubber pauses for `PAUSE_MS` after every `PAUSE_BYTES`. That limits it to about 10 MiB a second, so a
- * log of 4 GiB takes seven minutes.
- */
+/** These limit the scrubber to about 10 MiB a second, so a log of 4 GiB takes seven minutes. */
 const PAUSE_BYTES = 1024 * 1024;
 const PAUSE_MS = 100;
 
@@ -70,7 +67,7 @@ export class Scrubber {
       return reader.badReason === undefined;
     } catch (error) {
       if (this.#stopping.signal.aborted) throw error;
-      // If the segment was removed as too old while it was being read, the error does not mean damage.
+      // Retention has removed the segment meanwhile, so the error does not mean damage.
       if (!wal.segments.includes(segment)) return true;
       if (isUnreadable(error)) {
         wal.noteDamage(segment, damaged(segment.path, reader?.offset ?? 0, messageOf(error)));

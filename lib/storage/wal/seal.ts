@@ -4,10 +4,7 @@ import { MARK_BYTES, decodeMark } from './mark.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import type { Segment } from './segment.ts';
 
-/**
- * Reads the "seal", the record that ends every finished log segment. Returns the log position at which the
- * segment ends, or undefined if it has no valid seal.
- */
+/** Returns the position in the seal, the mark that ends a finished segment, or undefined if it has none. */
 export async function readSeal(disk: Disk, segment: Segment): Promise<LogPoint | undefined> {
   const offset = segment.sizeBytes - MARK_BYTES;
   if (offset < SEGMENT_HEADER_BYTES) return undefined;

@@ -16,12 +16,8 @@ const ZEROS = Buffer.alloc(1 * MIB);
 /** One preallocation adds at most this fraction of the segment size to the file. */
 const ZEROS_SHARE = 1 / 16;
 /**
- * A write of more than this many bytes counts as large. After a large write, the log preallocates only a
- * little file space (`FEW_ZEROS_BYTES`).
- *
- * Preallocation means that every byte is written twice: first as a zero, then as data. For large writes, that
- * is slower than extending the file. The little space that is still preallocated allows deletes to be logged
- * on a full disk.
+ * After a larger write, the log preallocates only `FEW_ZEROS_BYTES`, because writing every byte twice would
+ * be slower than extending the file. Those few zeros let deletes be logged on a full disk.
  */
 const SMALL_GROUP_BYTES_MAX = 128 * KIB;
 const FEW_ZEROS_BYTES = 64 * KIB;
@@ -53,8 +49,7 @@ export class SegmentFile {
   }
 
   /**
-   * Writes `bytes` at `offset`, the end of the log. If that uses up the file's preallocated (zero-filled)
-   * space, more is preallocated.
+   * Writes at `offset`, the end of the log, and preallocates more space if that uses it up.
    * @throws DiskFullError. The caller must then remove the partial write with `cut`.
    */
   append(offset: number, bytes: Uint8Array): Promise<void> {

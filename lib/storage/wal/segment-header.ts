@@ -13,22 +13,16 @@ const CHECKED_BYTES = 124;
 
 export interface SegmentHeader {
   readonly clusterId: string;
-  /**
-   * The epoch of the write for which this segment was created. After a crash, that write can be missing from
-   * the segment.
-   */
+  /** The epoch of the write for which this segment was created. After a crash, that write may be missing. */
   readonly epoch: EpochRef;
-  /** The log position at which the previous segment ends. This segment's first LSN is `before.lsn + 1`. */
+  /** The position at which the previous segment ends. */
   readonly before: LogPoint;
   readonly createdMs: number;
-  /**
-   * A random salt for the checksums of this segment's frame headers. Replicas receive the salt along with the
-   * frames, because they need it to verify the headers.
-   */
+  /** The salt for the checksums of frame headers. Replicas receive it with the frames. */
   readonly frameSalt: Buffer;
   /**
-   * The salt for the checksums of marks. A mark is a log record that states which LSN was durable. The salt
-   * never leaves the node, so a client can not forge a mark inside a value to mislead recovery.
+   * The salt for the checksums of marks. It never leaves the node, so a client can't forge a mark inside a
+   * value to mislead recovery.
    */
   readonly markSalt: Buffer;
   /**
@@ -42,9 +36,7 @@ export function segmentFileName(firstLsn: number): string {
   return `${String(firstLsn).padStart(20, '0')}.wal`;
 }
 
-/**
- * Parses a file name, and returns the segment's first LSN. Returns undefined if the file is not a segment.
- */
+/** Returns undefined if the file is not a segment. */
 export function firstLsnOfFileName(name: string): number | undefined {
   const match = /^(\d{20})\.wal$/.exec(name);
   return match === null ? undefined : Number(match[1]);

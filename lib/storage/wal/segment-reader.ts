@@ -65,10 +65,7 @@ export class SegmentReader {
     this.#endOffset = endOffset;
   }
 
-  /**
-   * The file offset of the next record to read. Once reading has stopped, it is the offset at which the valid
-   * records end.
-   */
+  /** The file offset of the next record, or of the end of the valid records once reading has stopped. */
   get offset(): number {
     return this.#offset;
   }
@@ -78,15 +75,12 @@ export class SegmentReader {
     return this.#before;
   }
 
-  /** The reason why reading stopped before `endOffset`, or undefined if the reader met no invalid bytes. */
+  /** Why reading stopped before `endOffset`, if it has. */
   get badReason(): string | undefined {
     return this.#badReason;
   }
 
-  /**
-   * Returns true if the rest of the file is all zeros. That is normal in the log's newest segment, whose
-   * space is preallocated with zeros. In an older segment it means damage.
-   */
+  /** Trailing zeros are preallocated space in the newest segment, and damage in an older one. */
   async hasOnlyZerosLeft(): Promise<boolean> {
     const window = Buffer.allocUnsafe(Math.min(READ_BYTES, this.#endOffset - this.#offset));
     for (let offset = this.#offset; offset < this.#endOffset;) {
@@ -101,10 +95,7 @@ export class SegmentReader {
     return true;
   }
 
-  /**
-   * Returns the next record, or undefined if the reader has reached the end or has met invalid bytes. For
-   * invalid bytes, it also sets `badReason`.
-   */
+  /** Returns undefined at the end, and at invalid bytes, for which it also sets `badReason`. */
   async next(): Promise<SegmentRecord | undefined> {
     if (this.#badReason !== undefined || this.#offset === this.#endOffset) return undefined;
     await this.#fill(FRAME_HEADER_BYTES);
@@ -157,10 +148,7 @@ export class SegmentReader {
     return undefined;
   }
 
-  /**
-   * Makes sure that the read window holds the next `bytes` bytes, starting at the current offset. If fewer
-   * bytes remain, the window holds all of them.
-   */
+  /** Makes the read window hold the next `bytes` bytes, or all that remain. */
   async #fill(bytes: number): Promise<void> {
     const start = this.#offset - this.#windowOffset;
     if (this.#window.length - start >= bytes) return;

@@ -20,10 +20,7 @@ export class Segment {
   readonly markSeed: number;
   /** The number of bytes of the segment file that are written and synced, including the header. */
   sizeBytes: number;
-  /**
-   * When the segment was created. Retention computes the ages of segments from this time. Changes to the
-   * system clock do not affect those ages while the log is open (see `Wal`).
-   */
+  /** When the segment was created, for retention. It is on a clock that can't be set (see `Wal`). */
   begunMs: number;
   #boundaries: SegmentBoundary[];
 
@@ -41,20 +38,14 @@ export class Segment {
     return this.header.before.lsn + 1;
   }
 
-  /**
-   * Remembers the file offset at which a record ends, so that readers can later seek to an LSN. To keep this
-   * index small, it stores at most one entry per MiB.
-   */
+  /** Adds a frame's end to the sparse index, unless the previous entry is less than a MiB before it. */
   noteBoundary(point: LogPoint, offset: number): void {
     if (offset - this.#boundaries.at(-1)!.offset >= BOUNDARY_DISTANCE_BYTES) {
       this.#boundaries.push({ point, offset });
     }
   }
 
-  /**
-   * Returns the point from which to read in order to reach `lsn`: the last remembered record boundary at or
-   * before that LSN.
-   */
+  /** Returns the last indexed boundary at or before `lsn`. */
   boundaryBefore(lsn: number): SegmentBoundary {
     let low = 0;
     let high = this.#boundaries.length - 1;

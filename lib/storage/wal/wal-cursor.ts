@@ -1,10 +1,9 @@
 /**
- * A cursor that reads the log from a given LSN, and continues as the log grows. The cursor reads only what is
- * already durable. It yields the raw bytes of the data records ("frames") in chunks. It skips the "marks",
- * which are local records of how far the log is synced.
+ * Reads the durable log from a given LSN, and continues as it grows. It yields the raw bytes of frames in
+ * chunks, and skips the marks.
  *
- * Recent bytes come from memory, and older bytes come from the segment file. An offset means the same in both
- * sources, so the same code reads both. A stalled reader keeps at most one chunk in memory.
+ * Recent bytes come from memory, and older ones from the segment file, at the same offsets. A stalled reader
+ * keeps at most one chunk in memory.
  */
 import { crc32 } from 'node:zlib';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
@@ -21,19 +20,13 @@ import type { UnsyncedGroup } from './unsynced-group.ts';
 import type { Wal } from './wal.ts';
 
 export interface WalChunk {
-  /** The raw bytes of data records (frames). The length is at most `LIMITS.streamChunkBytes`. */
+  /** At most `LIMITS.streamChunkBytes` of frames. */
   readonly bytes: Buffer;
-  /**
-   * The random salt of the log segment that `bytes` come from. The receiver needs the salt to verify the
-   * checksums of the record headers.
-   */
+  /** The segment's salt, with which the receiver verifies the frame headers. */
   readonly salt: Buffer;
-  /**
-   * True if the chunk ends with a complete log record. Only then may the sender insert another message, such
-   * as a heartbeat, into the stream.
-   */
+  /** Only after the end of a frame may the sender insert another message, such as a heartbeat. */
   readonly endsFrame: boolean;
-  /** The LSN up to which the cursor has yielded complete records, including the records in this chunk. */
+  /** The end of the last complete frame, in this chunk or an earlier one. */
   readonly throughLsn: number;
 }
 
@@ -41,12 +34,11 @@ export class WalCursor {
   readonly #wal: Wal;
   readonly #disk: Disk;
   readonly #chunkBytes: number;
-  /** The segment being read. It is undefined only while the log has no segments. */
+  /** Undefined only while the log has no segments. */
   #segment: Segment | undefined;
   #offset: number;
-  /** The end of the last complete frame that the cursor has read. */
   #point: LogPoint;
-  /** The progress through a log record that is only partly read. Undefined between records. */
+  /** The progress through a partly read frame. Undefined between frames. */
   #frame: { remainingBytes: number; chain: number; readonly expected: LogPoint } | undefined;
   #file: DiskFile | undefined;
 
@@ -165,8 +157,7 @@ export class WalCursor {
     let size = 0;
     while (size < this.#chunkBytes) {
       if (this.#segment === undefined || this.#offset === this.#segment.sizeBytes) {
-        // A chunk must not span two segments. Each segment salts its checksums differently, and a chunk
-        // carries only one salt.
+        // A chunk carries only one salt, so it must not span two segments.
         if (size > 0 || !(await this.#enterNextSegment())) break;
         continue;
       }
@@ -176,14 +167,12 @@ export class WalCursor {
       const available = cached ?? (await this.#readFile(this.#segment));
       const offsetBefore = this.#offset;
       size += this.#take(available, this.#chunkBytes - size, this.#segment, parts);
-      // Nothing was added, which means that the next record's header does not fit into this chunk. End the
-      // chunk.
+      // The next frame's header does not fit into this chunk.
       if (this.#offset === offsetBefore) break;
     }
     if (size === 0) return undefined;
     return {
-      // Copy the bytes if they point into the log's cache of recent writes (`isBorrowed`). A later append may
-      // overwrite that memory.
+      // A later append may overwrite bytes that are borrowed from the log's cache.
       bytes: isBorrowed ? Buffer.concat(parts) : joined(parts, this.#chunkBytes),
       salt: this.#segment!.header.frameSalt,
       endsFrame: this.#frame === undefined,
@@ -212,7 +201,7 @@ export class WalCursor {
 
   async #readFile(segment: Segment): Promise<Buffer> {
     this.#file ??= await this.#openFile(segment);
-    // Allocate a new buffer for each read. The caller may still be sending the previous buffer to a socket.
+    // The caller may still be sending the previous buffer, so allocate a new one.
     const bytes = Buffer.allocUnsafeSlow(Math.min(this.#chunkBytes, segment.sizeBytes - this.#offset));
     const count = await this.#file
       .readAt(this.#offset, bytes)
@@ -237,10 +226,9 @@ export class WalCursor {
   }
 
   /**
-   * Moves the cursor through `available`, and adds the bytes of data records (frames) to `parts`. It skips
-   * the log's bookkeeping records (marks).
-   * @param available the segment's bytes from the cursor's offset on.
-   * @returns the number of bytes added to `parts`.
+   * Moves the cursor through `available`, the segment's bytes from its offset on, and adds the frames to
+   * `parts`.
+   * @returns the number of bytes added.
    */
   #take(available: Buffer, bytesMax: number, segment: Segment, parts: Buffer[]): number {
     let at = 0;
@@ -267,8 +255,7 @@ export class WalCursor {
         partStart = at;
         continue;
       }
-      // A record's header must not be split between two chunks. So stop if the header is only partly read, or
-      // if it does not fit into this chunk. A later call starts again at the header.
+      // A frame's header must not be split between two chunks. A later call starts again at the header.
       if (
         (left < FRAME_HEADER_BYTES && this.#offset + available.length < segment.sizeBytes) ||
         bytesMax - added < FRAME_HEADER_BYTES
@@ -314,10 +301,7 @@ export class WalCursor {
     throw isUnreadable(error) ? this.#damage(segment, offset, messageOf(error)) : error;
   }
 
-  /**
-   * Marks the segment as damaged, and returns the error to throw. From then on, followers that need the
-   * segment are told to fetch a snapshot.
-   */
+  /** Marks the segment as damaged, and returns the error to throw. */
   #damage(segment: Segment, offset: number, what: string): Error {
     const error = damaged(segment.path, offset, what);
     this.#wal.noteDamage(segment, error);
@@ -331,8 +315,8 @@ export class WalCursor {
 }
 
 /**
- * Joins the parts into one buffer. A single part needs no copy, unless it is a slice of a buffer larger than
- * `chunkBytes`. Such a slice is copied, so that a slow consumer does not keep the large buffer in memory.
+ * Copies even a single part if it is a slice of a buffer larger than `chunkBytes`, so that a slow reader does
+ * not keep that buffer in memory.
  */
 function joined(parts: readonly Buffer[], chunkBytes: number): Buffer {
   const only = parts.length === 1 ? parts[0]! : undefined;

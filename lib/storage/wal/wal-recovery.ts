@@ -31,14 +31,11 @@ export interface RecoveryOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly clusterId: string;
-  /**
-   * The log position of the database when it was created or installed from a snapshot. The log began at this
-   * position. If the log has no segment files, this position is also the end of the log.
-   */
+  /** The position at which the log began (see `Current.base`). A log without segments also ends there. */
   readonly base: LogPoint;
   /** The point up to which SQLite has durably applied the log. Earlier frames are not replayed. */
   readonly applied: LogPoint;
-  /** The epoch history up to the log position `applied`. */
+  /** The epoch history up to `applied`. */
   readonly history: EpochHistory;
   readonly logger: Logger;
 }
@@ -48,8 +45,8 @@ export interface RecoveredLog {
   readonly end: LogPoint;
   readonly history: EpochHistory;
   /**
-   * True if the last segment already has its closing record, so that the next append must start a new
-   * segment. This happens if the node crashed between closing one segment and creating the next.
+   * True if a crash came between sealing the last segment and creating the next, which the next append must
+   * then do.
    */
   readonly isSealed: boolean;
   /** The epoch-end record at the end of the log, if any. */
@@ -121,10 +118,8 @@ async function openSegments(options: RecoveryOptions): Promise<Segment[]> {
 }
 
 /**
- * Checks that each segment starts where the previous one ends, and returns the segments to keep.
- *
- * A gap is tolerated if SQLite has already applied all the missing operations. The segments before the gap
- * are then deleted. Any other gap is reported as damage.
+ * Checks that each segment starts where the previous one ends, and returns the segments to keep. A gap is
+ * damage, unless SQLite has applied all the missing operations. Then the segments before it are deleted.
  */
 async function joinedSegments(options: RecoveryOptions, segments: readonly Segment[]): Promise<Segment[]> {
   const { disk, directory, applied, logger } = options;
@@ -185,8 +180,7 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
         }
         checkApplied(segment.path, record.offset, record.end, applied, record.header.firstLsn);
         const { firstLsn, operationCount } = record.header;
-        // Decode the batch if SQLite has not applied it yet. Also decode every batch of exactly one
-        // operation, because only such a batch can begin or end an epoch.
+        // An applied batch needs no decoding, unless it has one operation and so may begin or end an epoch.
         if (firstLsn > applied.lsn || operationCount === 1) {
           const control = controlOf(segment, record);
           const endedBefore = ended;
@@ -220,8 +214,7 @@ async function readToEnd(options: RecoveryOptions, segments: Segment[]): Promise
     );
   }
   await disk.syncDirectory(options.directory);
-  // Find out whether the log's last record ends an epoch. That record is in the previous segment if a crash
-  // has left the newest segment empty.
+  // If a crash has left the newest segment empty, an epoch-end record may end the previous one.
   if (!hasFrames && start > 0) ended = await endOfSegment(disk, segments[start - 1]!);
   return { segments, end, history, isSealed, ended };
 }
@@ -245,9 +238,8 @@ async function endOfSegment(disk: Disk, segment: Segment): Promise<EpochEndOpera
 }
 
 /**
- * Checks one log record against the last LSN that SQLite has applied. If the record contains that LSN, it
- * must end there and have the log checksum that SQLite stored. Otherwise log and database do not belong
- * together.
+ * A frame that contains the last applied LSN must end there, with the chain that SQLite has stored. Otherwise
+ * the log and the database do not belong together.
  */
 function checkApplied(
   path: string,
@@ -268,15 +260,12 @@ function checkApplied(
   );
 }
 
-/** Validates a log record's operations. Returns the one that begins or ends an epoch, if any. */
+/** Validates a frame's operations. Returns the one that begins or ends an epoch, if any. */
 function controlOf(segment: Segment, record: FrameRecord): ControlOperation | undefined {
   return checkFrame(segment, record, () => checkOperations(record.payload, record.header.operationCount));
 }
 
-/**
- * Runs `check` on the content of a log record. If the content is invalid, throws a `log-damaged` error that
- * names the file and offset.
- */
+/** Runs `check`, and reports invalid content as `log-damaged`, with the file and offset. */
 function checkFrame<Value>(segment: Segment, record: FrameRecord, check: () => Value): Value {
   try {
     return check();
@@ -296,13 +285,10 @@ interface BadBytes {
 }
 
 /**
- * Checks that the invalid bytes at the reader's offset come from a write that a crash interrupted. Such a
- * write was never synced, so it is safe to drop.
- *
- * Throws `log-damaged` if one of these facts proves that the bytes had been synced:
- * - Another segment follows.
- * - A record further on in the file says that the log was synced beyond the last valid LSN.
- * - SQLite has applied operations beyond the last valid LSN.
+ * Checks that the invalid bytes at the reader's offset are a torn write, which was never synced and is safe
+ * to drop.
+ * @throws ShiplogError `log-damaged` if a later segment, a later mark or SQLite's position proves that they
+ *   had been synced.
  */
 async function refuseUnlessTorn(options: RecoveryOptions, bad: BadBytes): Promise<void> {
   const { segment, reader } = bad;
@@ -339,7 +325,7 @@ async function* marksFrom(
     const count = await file.readAt(position, window);
     if (count === 0) return;
     yield* findMarks(window.subarray(0, count), position, segment.markSeed);
-    // Let consecutive reads overlap. Otherwise a mark record could be split between two reads and be missed.
+    // Reads overlap, so that a mark on the border between two is not missed.
     position += count <= MARK_BYTES ? count : count - MARK_BYTES + 1;
     if (count < window.length) return;
   }

@@ -2,9 +2,8 @@
  * Caches the log's most recent appends in memory, byte for byte as they are on disk. All replicas that are
  * nearly caught up are served from this one bounded cache instead of from the disk.
  *
- * The cache is one ring buffer, and the bytes of one append are called a "group". A new buffer for each group
- * would be slow: V8 runs a full garbage collection after every 10 MB of new buffers. With large values, that
- * would happen ten times a second.
+ * The cache is one ring buffer. With a new buffer for each group, V8 would run a full garbage collection
+ * after every 10 MB, which is ten times a second with large values.
  */
 import { KIB } from '../../base/limits.ts';
 import type { Segment } from './segment.ts';
@@ -13,10 +12,7 @@ interface TailGroup {
   readonly segment: Segment;
   readonly offset: number;
   readonly sizeBytes: number;
-  /**
-   * Where the group starts in the ring buffer. This number does not wrap around, so take it modulo the
-   * cache's maximum size to get the index.
-   */
+  /** Where the group starts. Its index in the ring is this number modulo `#bytesMax`. */
   readonly at: number;
 }
 
@@ -24,14 +20,10 @@ const RING_BYTES_MIN = 64 * KIB;
 
 export class WalTail {
   readonly #bytesMax: number;
-  /** The ring buffer, which grows on demand up to `#bytesMax`. */
   #ring: Buffer = Buffer.alloc(0);
-  /**
-   * Where the next group will start in the ring buffer. This number does not wrap around, so take it modulo
-   * the cache's maximum size to get the index.
-   */
+  /** Where the next group will start, counted like `TailGroup.at`. */
   #head = 0;
-  /** A queue of the cached groups in log order. Entries before index `#first` have been evicted. */
+  /** The cached groups in log order. Those before `#first` have been evicted. */
   #groups: TailGroup[] = [];
   #first = 0;
   #totalBytes = 0;
@@ -44,10 +36,7 @@ export class WalTail {
     return this.#totalBytes;
   }
 
-  /**
-   * Returns uninitialized space in the ring buffer for encoding the next log append. Evicts the cached bytes
-   * that were there.
-   */
+  /** Returns uninitialized space for encoding the next group, and evicts the bytes that were there. */
   allocate(sizeBytes: number): Buffer {
     if (sizeBytes > this.#bytesMax) return Buffer.allocUnsafe(sizeBytes);
     const bytesToEnd = this.#bytesMax - (this.#head % this.#bytesMax);
@@ -59,13 +48,9 @@ export class WalTail {
     return this.#ring.subarray(start, start + sizeBytes);
   }
 
-  /**
-   * Adds the bytes from the last `allocate` to the cache, so that readers find them. The bytes must already
-   * be durable.
-   */
+  /** Shows readers the bytes from the last `allocate`. They must already be durable. */
   add(segment: Segment, offset: number, sizeBytes: number): void {
-    // An append larger than the whole cache is not cached. Drop the older appends too, because their readers
-    // will have to read this append from the file anyway.
+    // Drop the older groups too, because their readers will have to read this one from the file anyway.
     if (sizeBytes > this.#bytesMax) return this.#dropBefore(Infinity);
     this.#groups.push({ segment, offset, sizeBytes, at: this.#head });
     this.#head += sizeBytes;
@@ -73,9 +58,8 @@ export class WalTail {
   }
 
   /**
-   * Finds the cached append that contains `offset` in `segment`, and returns its bytes from that offset
-   * onward. Returns undefined if the append is not cached. The next `allocate` may overwrite the bytes, so
-   * the caller must copy them before it awaits anything.
+   * Returns the rest of the group that contains `offset`, or undefined if it is not cached. The next
+   * `allocate` may overwrite the bytes, so the caller must copy them before it awaits anything.
    */
   at(segment: Segment, offset: number): Buffer | undefined {
     let high = this.#groups.length - 1;

@@ -2,14 +2,14 @@
  * The write-ahead log of one node, stored in segment files. A primary appends new operations, and a replica
  * appends the frames that it receives.
  *
- * Each append writes a group of records (frames), each of which holds one batch of operations:
+ * Each append writes a group of frames:
  * 1. Start a new segment if needed.
  * 2. Encode the group in the in-memory cache of recent writes.
  * 3. Write and sync it.
  * 4. Advance the `durable` LSN, which lets readers see the group.
  *
- * A primary may stream a group during step 3. Its replica then waits before step 4 until the primary has synced
- * the group too, and removes the group again if it never hears of that.
+ * A primary may stream a group during step 3. Its replica then waits before step 4 until the primary has
+ * synced the group too, and removes the group again if it never hears of that.
  *
  * A failed sync "poisons" the log: it refuses all further appends. The kernel may have dropped the data, and
  * the next sync could still report success ("fsyncgate").
@@ -54,23 +54,17 @@ import { WalTail } from './wal-tail.ts';
 
 const SPARE_NAME = 'next.spare';
 const RESERVE_NAME = 'reserve.spare';
-/**
- * The size of the reserve file, whose only purpose is to hold disk space. When the disk is full, the log
- * deletes this file to make room for an epoch-begin or epoch-end record.
- */
+/** The log deletes the reserve file to make room for an epoch-begin or epoch-end record on a full disk. */
 const RESERVE_BYTES = 64 * KIB;
 
-/**
- * The input for one log record (a frame). A primary passes operations that are yet to be framed. A replica
- * passes a finished frame that it has received.
- */
+/** A primary passes operations that are yet to be framed, and a replica a frame that it has received. */
 export type FrameSource =
   | {
       readonly type: 'operations';
       readonly operationCount: number;
       /** The encoded operations. The frame's payload is the concatenation of these buffers. */
       readonly payloads: readonly Buffer[];
-      /** The control record (epoch-begin or epoch-end) in the frame, or undefined for a data frame. */
+      /** The epoch-begin or epoch-end record in the frame, if any. */
       readonly control: ControlOperation | undefined;
       /** The epoch of the frame. For an epoch-begin record, this is the epoch that the record opens. */
       readonly epoch: EpochRef;
@@ -81,10 +75,7 @@ export type FrameSource =
       readonly header: FrameHeader;
       /** The frame's header and payload. The log recomputes the header checksum with its own salt. */
       readonly bytes: Buffer;
-      /**
-       * The epoch-begin or epoch-end record in the frame, if any. The code that received the frame has
-       * already validated its operations.
-       */
+      /** The receiver of the frame has already validated its operations. */
       readonly control: ControlOperation | undefined;
     };
 
@@ -112,22 +103,13 @@ export interface WalOptions {
   readonly metrics: Metrics;
   readonly directory: string;
   readonly clusterId: string;
-  /**
-   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
-   * position. The data directory's CURRENT file records it.
-   */
+  /** The position at which this log began (see `Current.base`). */
   readonly base: LogPoint;
   /** The position up to which SQLite has applied the log, and the epoch history at that position. */
   readonly applied: LogPoint & { readonly history: EpochHistory };
-  /**
-   * The LSN up to which SQLite's data survives a crash. The log keeps all later operations. The default is
-   * `applied.lsn`.
-   */
+  /** The LSN up to which SQLite is durable, by default `applied.lsn`. The log keeps all later operations. */
   readonly checkpointedLsn?: number;
-  /**
-   * The log starts a new segment once the active one has reached this size, provided that the disk has space
-   * for a new one. The log never splits a group.
-   */
+  /** A segment ends once it has this size, if the disk has space for a new one. A group is never split. */
   readonly segmentBytes: number;
   /** Returns true while segments should end early, because only a closed segment can give its space back. */
   readonly isShortOfSpace?: () => boolean;
@@ -146,8 +128,8 @@ export class Wal {
   readonly #options: WalOptions;
   readonly #tail: WalTail;
   /**
-   * The system time minus the monotonic time, measured when the log was opened. Segment ages use the
-   * monotonic clock plus this offset. So changing the system clock does not affect them until the next start.
+   * Wall time minus monotonic time when the log was opened. Segment ages use the monotonic clock plus this
+   * offset, so setting the system clock does not affect them until the next start.
    */
   readonly #wallOffsetMs: number;
   #segments: Segment[];
@@ -158,8 +140,7 @@ export class Wal {
   #ended: EpochEndOperation | undefined;
   #checkpointedLsn: number;
   /**
-   * The number of oldest segments that are not served to readers. It covers the newest damaged segment and
-   * all before it, because a reader could not get past the damage.
+   * The number of oldest segments that are not served, because a reader could not get past damage in them.
    */
   #damagedCount = 0;
   #isActiveDamaged = false;
@@ -187,7 +168,7 @@ export class Wal {
     this.#checkpointedLsn = options.checkpointedLsn ?? options.applied.lsn;
     this.durable = new Watermark('durable', recovered.end.lsn);
     this.#wallOffsetMs = options.clock.wallMs() - options.clock.monotonicMs();
-    // If the clock was set back, a segment's creation time may lie in the future. Use the current time then.
+    // If the clock was set back, a segment's creation time may lie in the future.
     for (const segment of recovered.segments) segment.begunMs = Math.min(segment.begunMs, this.#nowMs);
     this.#tail = new WalTail(options.tailBytesMax ?? LIMITS.tailBytesMax);
   }
@@ -247,10 +228,7 @@ export class Wal {
     return this.#ended;
   }
 
-  /**
-   * The position just before the oldest readable frame. If segments are damaged, the readable log starts
-   * after the newest damaged one.
-   */
+  /** The position just before the oldest readable frame, which follows the newest damaged segment. */
   get start(): LogPoint {
     return this.#segments[this.#damagedCount]?.header.before ?? this.#end;
   }
@@ -284,10 +262,7 @@ export class Wal {
     return this.#segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   }
 
-  /**
-   * Estimates how many bytes of log follow `lsn`. The result can be about a MiB too high, so do not compute
-   * file offsets from it.
-   */
+  /** Estimates how many bytes of log follow `lsn`. The result can be about a MiB too high. */
   bytesAfter(lsn: number): number {
     if (lsn >= this.#end.lsn) return 0;
     let bytes = 0;
@@ -325,8 +300,7 @@ export class Wal {
     try {
       return await this.#appendWithinSpace(sources, primarySync);
     } catch (error) {
-      // A reserve file sets disk space aside for epoch-begin and epoch-end records. If such a record failed
-      // because the disk is full, delete that file and try once more.
+      // A control record that finds the disk full gets the space of the reserve file.
       if (
         !isDiskFull(error) ||
         !sources.some(({ control }) => control !== undefined) ||
@@ -358,9 +332,7 @@ export class Wal {
       return this.#appendGroup(sources, primarySync);
     }
     const batches = await this.#appendGroup(sources, primarySync);
-    // Recreate the reserve file if it is missing. That file holds disk space, so that an epoch can begin or
-    // end even on a full disk. Create it after the append, so that it can not take space that the append
-    // needs.
+    // The reserve file comes after the append, so that it can't take space that the append needs.
     await this.#keepReserve();
     return batches;
   }
@@ -437,8 +409,7 @@ export class Wal {
         source.bytes.copy(bytes, offset);
         sealFrameHeader(bytes, offset, segment.frameSeed);
       }
-      // Check the order of epoch-end and epoch-begin records. The last argument says whether this log holds
-      // the previous record. An empty log does not hold it, for example just after a snapshot is installed.
+      // An empty log, as after a snapshot, does not know the previous record.
       ended = endAfter(ended, firstLsn, source.control, end.lsn > this.start.lsn);
       history = historyAfter(history, { firstLsn, epochNumber, chainBefore: end.chain }, source.control);
       end = { lsn: firstLsn + operationCount - 1, chain: frame.chain };
@@ -474,10 +445,8 @@ export class Wal {
     await file.cut(this.#segments.at(-1)!.sizeBytes).catch((cause: unknown) => {
       throw this.#poisoned(what, cause);
     });
-    // Sync the truncation. Otherwise a power cut could bring back parts of the removed write.
-    //
-    // The sync also protects the previous write, which may share its last page with a failed write. The
-    // kernel may have dropped that page when the write failed. Truncating and syncing writes the page again.
+    // Without a sync, a power cut could bring back parts of the removed write. The sync also rewrites the
+    // last page of the previous write, which the kernel may have dropped along with a failed write.
     await this.#sync(file);
   }
 
@@ -522,7 +491,7 @@ export class Wal {
   }
 
   /**
-   * Creates the next segment, and ends the active segment with a closing record (the seal).
+   * Creates the next segment, and seals the active one.
    *
    * The new file is written before the seal, because nothing may follow a seal. If the disk has no space for
    * the new file, the active segment stays as it is, and its preallocated space can still take deletes.
@@ -598,10 +567,7 @@ export class Wal {
     return epoch;
   }
 
-  /**
-   * Writes the record that ends a segment file: `seal` if the segment is finished, or `clean-stop` at
-   * shutdown. The file's unused preallocated space is removed, so that the record is the last thing in it.
-   */
+  /** Ends the segment file with a mark, and removes its unused preallocated space. */
   async #writeLastMark(kind: Exclude<MarkKind, 'sync'>): Promise<void> {
     const segment = this.#segments.at(-1)!;
     const bytes = this.#tail.allocate(MARK_BYTES);
@@ -616,10 +582,7 @@ export class Wal {
     this.#isActiveSealed = kind === 'seal';
   }
 
-  /**
-   * Creates the reserve file, which sets disk space aside for epoch-begin and epoch-end records. A failure
-   * causes only a warning, because no acknowledged write depends on the reserve file.
-   */
+  /** A failure causes only a warning, because no acknowledged write depends on the reserve file. */
   async #keepReserve(): Promise<void> {
     if (this.#isReserveHeld) return;
     const { disk, logger } = this.#options;
@@ -658,8 +621,7 @@ export class Wal {
   /** Yields the batches after `afterLsn` that are durable at the time of the call, oldest first. */
   async *readBatches(afterLsn: number): AsyncGenerator<Batch> {
     const throughLsn = this.#end.lsn;
-    // Return early if there is nothing to read. The loop below starts a little before `afterLsn`, and would
-    // fail needlessly if an older record is damaged.
+    // The loop starts a little before `afterLsn`, and would fail needlessly on an older, damaged record.
     if (afterLsn >= throughLsn) return;
     for (const segment of [...this.#segments]) {
       const next = this.#segments[this.#segments.indexOf(segment) + 1];
@@ -708,8 +670,6 @@ export class Wal {
   noteDamage(segment: Segment, error: Error): void {
     const index = this.#segments.indexOf(segment);
     if (index === -1) return;
-    // If the damaged segment is the last one, make the next append start a new segment. A restart always
-    // reads the whole last segment, and would fail on the damage.
     if (index === this.#segments.length - 1) this.#isActiveDamaged = true;
     this.#damagedCount = Math.max(this.#damagedCount, index + 1);
     this.#options.logger.error(
@@ -739,8 +699,7 @@ export class Wal {
       this.#segments.shift();
       this.#damagedCount = Math.max(0, this.#damagedCount - 1);
       await this.#options.disk.remove(segment.path);
-      // Sync after each removal. Otherwise a crash could bring back an older segment but not a newer one,
-      // which would leave a gap in the log.
+      // Without a sync after each removal, a crash could bring back only an older segment, and leave a gap.
       await this.#options.disk.syncDirectory(this.directory);
       const isNeeded =
         needs.neededAfterLsn !== null && this.#segments[0].header.before.lsn > needs.neededAfterLsn;
@@ -772,19 +731,16 @@ export class Wal {
   }
 
   /**
-   * Closes the log. It first appends a clean-shutdown record, which tells the next start that everything
-   * before that record was synced.
+   * Ends the log with a `clean-stop` mark, which tells the next start that everything before it was synced.
    */
   async close(): Promise<void> {
-    // Wait for the append in progress. Otherwise the clean-shutdown record below would be written at the same
-    // file offset as that append.
+    // The mark would otherwise be written at the same offset as a running append.
     await this.#appending.catch(() => {});
     if (this.#activeFile === undefined) return;
     try {
       if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');
     } catch (error) {
-      // Ignore a full disk. Without the clean-shutdown record, the next start recovers as after a crash,
-      // which loses nothing.
+      // Without the mark, the next start recovers as after a crash, which loses nothing.
       if (!isDiskFull(error)) throw error;
     } finally {
       await this.#activeFile.close();
@@ -808,10 +764,7 @@ function frameSize(source: FrameSource): number {
   return size;
 }
 
-/**
- * Checks that a record (frame) from a peer directly continues this log, which ends at `before`. Returns the
- * log's running checksum including that record.
- */
+/** Checks that a peer's frame directly continues the log at `before`, and returns the chain after it. */
 function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): number {
   if (header.firstLsn !== before.lsn + 1) {
     throw new ShiplogError(
@@ -821,9 +774,8 @@ function checkedChain(header: FrameHeader, bytes: Buffer, before: LogPoint): num
   }
   const chain = chainOfFrame(bytes, before.chain);
   if (chain !== header.chain) {
-    // The received record's checksum does not continue this log's running checksum. The logs may have
-    // diverged, but a bit may also have flipped in transit. Throw a protocol error, so that the replica
-    // reconnects and retries.
+    // The logs may have diverged, but a bit may also have flipped in transit. After a protocol error, the
+    // replica reconnects and retries.
     throw new ShiplogError(
       'peer-protocol',
       `the frame at LSN ${header.firstLsn} has chain ${header.chain}, ` +
