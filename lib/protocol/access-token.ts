@@ -18,7 +18,7 @@ export interface AccessToken {
 /** The scopes whose tokens may be limited to prefixes. The others concern the whole cluster. */
 export const LIMITABLE_SCOPES: readonly Scope[] = ['client-write', 'client-read'];
 
-/** For each scope of an access token, the other scopes that it also grants. */
+/** The other scopes that each scope grants. */
 const INCLUDED: Readonly<Record<Scope, readonly Scope[]>> = {
   admin: SCOPES,
   replication: ['client-read', 'monitor'],

@@ -6,35 +6,27 @@
  *   step     Like `local`, and every replica that is in step has synced it and can serve it.
  *   <n>      Like `step`, and at least n replicas have synced it.
  *   all      Like `step`, and all members have synced it.
- *
- * A replica is "in step" while it is caught up and holds a lease from the primary.
  */
 export type AckLevel = 'memory' | 'local' | 'step' | 'all' | number;
 
-/** The ack levels at which a write is synced to disk before the client gets its response. */
 export type SyncedAck = Exclude<AckLevel, 'memory'>;
 
 /** The durability that a write has reached. A number says how many replicas have synced the write. */
 export type ReachedAck = 'memory' | 'local' | number;
 
-/**
- * Matches an ack level that is a number of replicas. Four digits are enough for the largest possible cluster.
- */
+/** Four digits are enough for the largest possible cluster. */
 const COUNT_PATTERN = /^[1-9]\d{0,3}$/;
 
 export const SYNCED_ACK_EXPECTED = 'local, step, all, or a number of replicas from 1 on';
 export const ACK_LEVEL_EXPECTED = `memory, ${SYNCED_ACK_EXPECTED}`;
 
-/** Parses an ack level. Returns undefined if the text is invalid, and the caller then reports the error. */
+/** Returns undefined if the text is invalid. */
 export function parseAckLevel(text: string): AckLevel | undefined {
   if (text === 'memory' || text === 'local' || text === 'step' || text === 'all') return text;
   return COUNT_PATTERN.test(text) ? Number(text) : undefined;
 }
 
-/**
- * Returns the stronger of two ack levels. `all` counts as stronger than any number, because no write can be
- * confirmed by more than all replicas.
- */
+/** `all` counts as stronger than any number, because no write can be confirmed by more than all replicas. */
 export function strongerAck(one: AckLevel, other: AckLevel): AckLevel {
   return rank(one) >= rank(other) ? one : other;
 }

@@ -1,8 +1,6 @@
 /** What a node has tried of the promises that it may have to keep: the `checks` field of `GET /status`. */
 
-/**
- * `unknown` means that the check has not been tried yet, or that its last probe is too old to prove anything.
- */
+/** `unknown` means that the check has not been tried yet, or that its last probe is too old. */
 export type CheckVerdict = 'ok' | 'failed' | 'unknown';
 
 export interface Check {

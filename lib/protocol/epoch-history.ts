@@ -1,7 +1,6 @@
 /**
- * The epoch history records which LSNs were written in which epoch. An epoch is one term of one primary.
- *
- * The history is never trimmed. The log, the SQLite database and every snapshot each store it.
+ * The epoch history records which LSNs were written in which epoch. It is never trimmed. The log, the SQLite
+ * database and every snapshot each store it.
  *
  * To find where two logs diverge, always compare their histories. Comparing only their highest committed LSNs
  * can lose data or miss a difference (see Kafka's KIP-101 and KIP-279).
@@ -11,26 +10,22 @@ import { isId } from '../base/id.ts';
 import { type Position, POSITION_ZERO, epochTagOf } from './position.ts';
 
 /**
- * Identifies an epoch, which is one term of one primary.
- * The number alone is not enough, because two concurrent promotions can pick the same number.
+ * Identifies an epoch. The number alone is not enough, because two concurrent promotions can pick the same.
  */
 export interface EpochRef {
   readonly number: number;
-  /** The epoch's id: 128 random bits as 32 hex digits. */
+  /** 128 random bits as 32 hex digits. */
   readonly id: string;
 }
 
 /**
- * How far a peer's epoch number may be above the latest one that this node knows.
- *
- * Real epoch numbers rise by one per promotion attempt. A forged number near the maximum would leave no
- * higher numbers for later epochs, so no node could be promoted again.
+ * How far a peer's epoch number may be above the latest known one. Real numbers rise by one per promotion
+ * attempt. A forged one near the maximum would leave none for later promotions.
  */
 const EPOCH_LEAP_MAX = 1_000_000;
 
 /**
- * Returns false if a peer's epoch number is so far above `knownNumber` that it is probably forged.
- * `knownNumber` is the highest epoch number that this node knows.
+ * Returns false if a peer's epoch number is so far above the highest known one that it is probably forged.
  */
 export function isWithinReach(number: number, knownNumber: number): boolean {
   return number <= knownNumber + EPOCH_LEAP_MAX;
@@ -41,7 +36,7 @@ export interface Epoch extends EpochRef {
   readonly firstLsn: number;
   /** Last LSN of the epoch, or null while it is open. */
   readonly lastLsn: number | null;
-  /** The running checksum of the whole log at the epoch's last LSN, or null if the epoch has not ended. */
+  /** The chain at `lastLsn`, or null while the epoch is open. */
   readonly endChain: number | null;
 }
 
@@ -56,10 +51,7 @@ export class EpochHistory {
   static readonly EMPTY = new EpochHistory([]);
 
   readonly epochs: readonly Epoch[];
-  /**
-   * The tag of each epoch: the first four hex digits of its id, as in the position `1.c04d-42`. The tags are
-   * precomputed, because every request needs a position.
-   */
+  /** The tags are precomputed, because every request needs a position. */
   readonly #tags: readonly string[];
 
   constructor(epochs: readonly Epoch[]) {
@@ -103,7 +95,7 @@ export class EpochHistory {
 
   /** Returns the index of the epoch that contains `lsn`, or -1. */
   #indexAt(lsn: number): number {
-    // Search from the newest epoch, because almost every lookup is for an LSN in the current epoch.
+    // Almost every lookup is for the current epoch, so search from the newest.
     for (let index = this.epochs.length - 1; index >= 0; index -= 1) {
       const { firstLsn, lastLsn } = this.epochs[index]!;
       if (lsn >= firstLsn) return lastLsn === null || lsn <= lastLsn ? index : -1;
@@ -122,8 +114,7 @@ export class EpochHistory {
   }
 
   /**
-   * Returns true if this history assigns the position's LSN to the position's epoch. Always returns true for
-   * LSN 0, which is the start of every log.
+   * Returns true if this history assigns the position's LSN to the position's epoch, and always for LSN 0.
    */
   contains(position: Position): boolean {
     if (position.lsn === 0) return true;
@@ -141,11 +132,8 @@ export class EpochHistory {
 }
 
 /**
- * Returns the last LSN that two histories share, or 0 if they share no epoch.
- *
- * The function finds the newest epoch that is in both histories. That epoch may end at a different LSN in
- * each history, and the result is the lower of the two LSNs. An epoch that is still open ends where its log
- * ends, at `ownEndLsn` or `otherEndLsn`.
+ * Returns the last LSN that two histories share, or 0 if they share no epoch. An open epoch ends where its
+ * log ends, at `ownEndLsn` or `otherEndLsn`.
  */
 export function forkPoint(
   own: EpochHistory,

@@ -3,15 +3,10 @@ import { parseDuration } from '../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../base/errors.ts';
 import { kindOf } from './json-document.ts';
 
-/**
- * The expiry that a write gives its key. With `ttlMs`, the key expires after that time to live. With `keep`,
- * the key keeps its current deadline. A write without an `Expiry` makes the key permanent.
- */
+/** With `keep`, the key keeps its current deadline. A write without an `Expiry` makes the key permanent. */
 export type Expiry = { readonly ttlMs: number } | 'keep';
 
-/**
- * The longest TTL: a century. A longer one is surely a mistake, and could give a date beyond the year 9999.
- */
+/** A TTL above a century is surely a mistake, and could give a date beyond the year 9999. */
 const TTL_MS_MAX = 100 * 365 * 86_400_000;
 const EXPECTED = 'a duration like 500ms, 30s, 5min, 1.5h or 7d, or keep, or never';
 
@@ -59,9 +54,9 @@ export function parseIsoTime(text: string): number | undefined {
 }
 
 /**
- * Matches an ISO 8601 time with a time zone. Without a zone, the time would mean a different moment on each
- * machine. The pattern also takes what databases and languages print: a space for the `T` or before the zone,
- * and the zones `+01`, `+0100` and `UTC`.
+ * The zone is required, because the time would otherwise mean a different moment on each machine. The pattern
+ * also takes what databases and languages print: a space for the `T` or before the zone, and the zones `+01`,
+ * `+0100` and `UTC`.
  */
 const ISO_TIME = new RegExp(
   [

@@ -46,7 +46,7 @@ export interface FailoverRecordStatus {
   readonly sequence: number;
   readonly epochNumber: number;
   readonly primaryNodeId: string;
-  /** The ids of the nodes that have every acknowledged write, including the primary. */
+  /** The ids of the holders, including the primary. */
   readonly holders: readonly string[];
 }
 

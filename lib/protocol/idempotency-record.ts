@@ -1,9 +1,6 @@
 /**
- * An idempotency record stores the outcome of a request with an idempotency key, so that a retry gets the
- * same response.
- *
- * In the log, the request's writes come right before the record. The record does not store their LSNs,
- * because they can be computed from the record's own LSN.
+ * In the log, a request's writes come right before its idempotency record. The record does not store their
+ * LSNs, because they follow from its own.
  *
  * The outcome is one of:
  *
@@ -20,7 +17,7 @@
  */
 import type { IdempotencyOperation } from './operation.ts';
 
-/** Identifies a request that has an idempotency key, and may therefore be retried. */
+/** Identifies a request that has an idempotency key. */
 export type IdempotentRequest = Pick<IdempotencyOperation, 'requestId' | 'fingerprint'>;
 
 export interface IdempotencyRecord extends Omit<IdempotencyOperation, 'kind' | 'requestId'> {

@@ -12,19 +12,15 @@ export interface Increment {
   readonly by: bigint;
   /** An increment is refused if it would take the counter above this value. A decrement ignores the limit. */
   readonly max?: bigint | undefined;
-  /**
-   * The key's TTL, which applies only if this increment creates the key. An existing key keeps its expiry.
-   */
+  /** Applies only if this increment creates the key. An existing key keeps its expiry. */
   readonly ttlMs?: number | undefined;
   /**
-   * The length of a rate limit's window: the counter expires this long after it starts. This works like
-   * `ttlMs`, with one difference. If the counter exists but has no expiry, it restarts from 0 with a new
-   * window.
+   * The length of a rate limit's window. It works like `ttlMs`, except that an existing counter without an
+   * expiry restarts from 0 with a new window.
    */
   readonly windowMs?: number | undefined;
 }
 
-/** The reason why an increment was refused. */
 export interface CountRefusal {
   readonly code: Extract<ErrorCode, 'not-a-number' | 'out-of-range' | 'limit-reached'>;
   readonly message: string;
@@ -33,13 +29,9 @@ export interface CountRefusal {
 
 const COUNT_MAX = 2n ** 63n - 1n;
 export const COUNT_EXPECTED = 'a whole number from -9223372036854775807 to 9223372036854775807';
-/** The counter value with the most characters, which is the lowest negative one. */
 export const LONGEST_COUNT = String(-COUNT_MAX);
 
-/**
- * Parses a counter's value. Returns undefined unless the text is a canonical decimal integer within the range
- * of counters.
- */
+/** Returns undefined unless the text is a canonical decimal integer within the range of counters. */
 export function parseCount(text: string): bigint | undefined {
   if (text.length > LONGEST_COUNT.length || !NUMBER.test(text)) return undefined;
   const count = BigInt(text);
@@ -49,7 +41,7 @@ export function parseCount(text: string): bigint | undefined {
 export const WINDOW_EXPECTED = 'a duration from 1ms to 36500d, like 30s, 5min or 7d';
 
 /**
- * Parses the time after which a counter resets, such as `1min` for a rate limit. Returns milliseconds.
+ * Parses a rate limit's window into milliseconds.
  * @param name names the parameter in error messages.
  * @throws ShiplogError `bad-request`.
  */
@@ -58,8 +50,7 @@ export function parseWindow(name: string, text: string): number {
     const expiry = parseTtl(name, text);
     if (typeof expiry === 'object') return expiry.ttlMs;
   } catch (error) {
-    // Ignore the `bad-request` from `parseTtl`, and throw a more fitting one below. The message from
-    // `parseTtl` suggests the values `keep` and `never`, which are not valid here.
+    // The message of `parseTtl` suggests `keep` and `never`, which are not valid here.
     if (!isShiplogError(error, 'bad-request')) throw error;
   }
   throw unexpectedText(name, text, WINDOW_EXPECTED);
@@ -80,10 +71,7 @@ export function incremented(
     return { code: 'not-a-number', message };
   }
   const deadlineMs = present?.expiresAtMs ?? undefined;
-  // Count from 0 in two cases:
-  // - The key is missing.
-  // - The request is for a rate limit that resets after `windowMs`, but the stored counter never expires. If
-  //   it were kept, it would reach `max` and stay there forever.
+  // A rate limit restarts a counter that never expires, which would otherwise stay at `max` forever.
   const startsAnew = present === undefined || (windowMs !== undefined && deadlineMs === undefined);
   const before = startsAnew ? 0n : stored;
   const after = before + by;

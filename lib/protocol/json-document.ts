@@ -8,9 +8,7 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 
 const SHAPE_CHECK_BYTES_MIN = 4 * KIB;
 
-/** Limits on the structure of a JSON document. */
 export interface DocumentShape {
-  /** The deepest level of nesting. */
   readonly depthMax: number;
   /** The maximum number of object fields and array elements in the whole document. */
   readonly entriesMax: number;
@@ -19,11 +17,9 @@ export interface DocumentShape {
 /**
  * Parses a JSON document that must be an object.
  *
- * A few megabytes of brackets could parse into hundreds of megabytes of objects. To prevent that, the limits
- * in `shape` are applied to a long document before it is parsed:
- * - If it has too many entries, it is refused.
- * - If an array or object lies too deep, it is replaced with `[]` or `{}`. That still lets the caller report
- *   which field has the wrong type.
+ * A few megabytes of brackets could parse into hundreds of megabytes of objects, so `shape` is applied to a
+ * long document first. One with too many entries is refused. An array or object that lies too deep is
+ * emptied, so that the caller can still report which field has the wrong type.
  * @param what names the document in error messages.
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
@@ -56,10 +52,7 @@ export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShap
   return parsed as JsonObject;
 }
 
-/**
- * Checks that the object has only the fields listed in `known`.
- * @throws ShiplogError `bad-request`, which names the first unknown field.
- */
+/** @throws ShiplogError `bad-request`, which names the first field that is not in `known`. */
 export function checkFields(object: JsonObject, known: readonly string[], what: string): void {
   for (const name of Object.keys(object)) {
     if (!known.includes(name)) {
@@ -103,10 +96,7 @@ export function valueIn({ value, base64 }: JsonObject, where = ''): Value {
   return valueInDocument({ base64 });
 }
 
-/**
- * Validates a value from a JSON body, and returns it as a string.
- * @throws ShiplogError `bad-request`, `bad-utf8`, `value-too-large`.
- */
+/** @throws ShiplogError `bad-request`, `bad-utf8`, `value-too-large`. */
 function checkValue(value: unknown, where: string): string {
   if (typeof value !== 'string') {
     throw new ShiplogError('bad-request', `${where} is ${kindOf(value)}, expected a string`);
@@ -114,7 +104,7 @@ function checkValue(value: unknown, where: string): string {
   if (!value.isWellFormed()) {
     throw new ShiplogError('bad-utf8', `${where} holds a lone surrogate, which no UTF-8 text can hold`);
   }
-  // Count the UTF-8 bytes only if the value could exceed the limit. A UTF-16 unit takes at most three bytes.
+  // A UTF-16 unit takes at most three bytes, so a short value needs no count.
   if (value.length * 3 > LIMITS.valueBytesMax) {
     const bytes = Buffer.byteLength(value);
     if (bytes > LIMITS.valueBytesMax) throw valueTooLarge(`${bytes} bytes in ${where}`);
@@ -123,7 +113,7 @@ function checkValue(value: unknown, where: string): string {
 }
 
 /**
- * Validates a key from a JSON body, and returns it as a string.
+ * Validates a key from a JSON body.
  * @param where names the field in error messages.
  * @throws ShiplogError `bad-key`.
  */
@@ -134,7 +124,7 @@ export function checkKey(key: unknown, where: string): string {
   if (!key.isWellFormed()) {
     throw new ShiplogError('bad-key', `${where} holds a lone surrogate, which no UTF-8 text can hold`);
   }
-  // Count the UTF-8 bytes only if the key could exceed the limit. A UTF-16 unit takes at most three bytes.
+  // A UTF-16 unit takes at most three bytes, so a short key needs no count.
   const bytes = key.length * 3 <= LIMITS.keyBytesMax ? key.length : Buffer.byteLength(key);
   if (bytes === 0) {
     throw new ShiplogError('bad-key', `${where} is empty, expected a key of at least one byte`);
@@ -163,10 +153,7 @@ export function kindOf(parsed: unknown): string {
   return typeof parsed === 'object' ? 'an object' : `a ${typeof parsed}`;
 }
 
-/**
- * Returns the JSON parser's error message. It removes any excerpt of the input, because the input may be long
- * or secret.
- */
+/** Returns the JSON parser's error message without its excerpt of the input, which may be long or secret. */
 export function parserMessageOf(error: unknown): string {
   return (error as Error).message.replace(/, "?\.{0,3}"[^]* is not valid JSON$/, '').slice(0, 200);
 }
@@ -179,14 +166,11 @@ const CLOSING_BRACKET = 0x5d;
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 /**
- * How many bytes outside strings (digits, white space and so on) a document may have per allowed entry.
- * The total limit is this number times `entriesMax`. Without it, 100 MB of digits would block the event loop.
+ * The bytes outside strings that a document may have per allowed entry. Without this limit, 100 MB of digits
+ * would block the event loop.
  */
 const LOOSE_BYTES_PER_ENTRY = 128;
-/**
- * How many bytes to scan in a loop when looking for the end of a string. `indexOf` scans the rest.
- * For short strings, the loop is faster than `indexOf`.
- */
+/** Within this distance, a loop finds the end of a string faster than `indexOf`. */
 const NEAR_BYTES = 64;
 
 /**
@@ -224,10 +208,7 @@ function withinShape(bytes: Buffer, { depthMax, entriesMax }: DocumentShape): Bu
   return kept.length === 0 ? bytes : Buffer.concat([...kept, bytes.subarray(keptFrom)]);
 }
 
-/**
- * Returns the index of the closing bracket for the array or object at `start`. Returns `bytes.length` if that
- * bracket is missing.
- */
+/** Returns the index of the bracket that closes the one at `start`, or `bytes.length` if there is none. */
 function endOfNested(bytes: Buffer, start: number): number {
   let depth = 0;
   for (let index = start; index < bytes.length; index += 1) {
@@ -240,10 +221,7 @@ function endOfNested(bytes: Buffer, start: number): number {
   return bytes.length;
 }
 
-/**
- * Returns the index of the closing quote for the string at `start`. Returns `bytes.length` if that quote is
- * missing.
- */
+/** Returns the index of the quote that closes the one at `start`, or `bytes.length` if there is none. */
 function endOfString(bytes: Buffer, start: number): number {
   let index = start + 1;
   for (;;) {

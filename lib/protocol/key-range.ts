@@ -8,10 +8,7 @@ export interface KeyRange {
   readonly before?: string;
 }
 
-/**
- * Selects one page of a listing. `after` is the last key of the previous page. The page holds the next larger
- * keys, or the next smaller keys if the listing is reversed.
- */
+/** Selects one page of a listing. `after` is the last key of the previous page, in either direction. */
 export interface PageRange extends KeyRange {
   readonly after?: string;
   readonly isReverse?: boolean;
@@ -23,18 +20,13 @@ export interface PageRange extends KeyRange {
 }
 
 /**
- * What a listing returns for each key:
- * - `key`: only the key. This is cheapest, because SQLite then reads only its index.
- * - `position`: the key and the log position of its last write.
- * - `type`: the key, that position, and the type and size of the value.
- * - `value`: the key, that position and the value.
+ * What a listing returns for each key. `key` is cheapest, because SQLite then reads only its index.
+ * `position` adds the position of the last write. `type` adds the value's type and size to that, and `value`
+ * the value.
  */
 export type KeyDetail = 'key' | 'position' | 'type' | 'value';
 
-/**
- * A key range, given as two byte strings. The bounds need not be valid UTF-8. For example, the keys that
- * start with `a` (0x61) lie between the bounds [0x61] and [0x61, 0xff].
- */
+/** A key range as two byte strings, which need not be valid UTF-8. */
 export interface KeyBounds {
   /** The inclusive lower bound. */
   readonly low: Uint8Array;
@@ -73,8 +65,7 @@ export function boundsOfKey(key: string): KeyBounds {
 }
 
 /**
- * Returns the "directory" under which a listing groups this key, or undefined if the key is not grouped. With
- * prefix `a/` and delimiter `/`, the key `a/b/c` gives `a/b/`.
+ * Returns the entry under which a listing with a `delimiter` groups this key, or undefined if it does not.
  */
 export function foldedKey(key: string, prefix: string, delimiter: string | undefined): string | undefined {
   if (delimiter === undefined || !key.startsWith(prefix)) return undefined;

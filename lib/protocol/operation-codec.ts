@@ -96,7 +96,6 @@ export interface EncodedPuts {
   readonly operationCount: number;
 }
 
-/** Encodes operations back to back into a new payload. */
 export function encodeOperations(operations: readonly Operation[]): Buffer {
   const payload = Buffer.allocUnsafe(
     operations.reduce((size, operation) => size + encodedSize(operation), 0),
@@ -106,10 +105,7 @@ export function encodeOperations(operations: readonly Operation[]): Buffer {
   return payload;
 }
 
-/**
- * Writes one operation at `offset`.
- * @returns the offset after it.
- */
+/** Returns the offset after the operation. */
 export function encodeOperation(operation: Operation, target: Buffer, offset: number): number {
   switch (operation.kind) {
     case 'put':
@@ -195,7 +191,6 @@ function encodeRenewal(renewal: RenewOperation, target: Buffer, offset: number):
   return at + target.write(renewal.valueHash, at, 'hex');
 }
 
-/** A range of bytes within a larger buffer. */
 export interface ByteRange {
   readonly bytes: Buffer;
   readonly start: number;
@@ -207,7 +202,6 @@ export function textOf({ bytes, start, end }: ByteRange): string {
   return bytes.toString('utf8', start, end);
 }
 
-/** The bytes of a value within a larger buffer. */
 export interface ValueRange extends ByteRange {
   /** This must be true exactly if the bytes are not UTF-8. */
   readonly isBinary?: boolean;
@@ -229,10 +223,7 @@ export function encodedPutSize(key: ByteRange, value: ByteRange, expiresAtMs: nu
   );
 }
 
-/**
- * Works like `encodeOperation` for a put whose key and value are bytes already.
- * @returns the offset after the put.
- */
+/** Works like `encodeOperation` for a put whose key and value are bytes already. */
 export function encodePut(
   key: ByteRange,
   value: ValueRange,
@@ -288,10 +279,7 @@ function encodeDataHeader(
   target.writeUInt32LE(valueBytes, offset + 4);
 }
 
-/**
- * Short data is copied faster by a JavaScript loop than by a native call. These are the longest buffer (in
- * bytes) and the longest string (in characters) for which the loop is used.
- */
+/** Up to these lengths, a JavaScript loop copies faster than a native call. */
 const SHORT_BYTES_MAX = 64;
 const SHORT_TEXT_MAX = 12;
 
@@ -326,10 +314,7 @@ function encodeControlHeader(kind: number, bodyBytes: number, target: Buffer, of
   return offset + OPERATION_HEADER_BYTES;
 }
 
-/**
- * Thrown if the bytes of a log frame cannot be decoded into operations. Either they are damaged, or a newer
- * release wrote them.
- */
+/** The bytes of a frame are damaged, or a newer release wrote them. */
 export class OperationFormatError extends Error {
   constructor(message: string) {
     super(message);
@@ -354,10 +339,6 @@ export class OperationCursor {
   /** The end of the value, which is also the offset of the next operation. */
   end: number;
 
-  /**
-   * @param start the offset of the first operation.
-   * @param end the offset just after the last operation.
-   */
   constructor(bytes: Buffer, start = 0, end: number = bytes.length) {
     this.#bytes = bytes;
     this.#length = end;
@@ -365,8 +346,7 @@ export class OperationCursor {
   }
 
   /**
-   * Switches the cursor to another buffer. The cursor keeps its offsets, so the new buffer must hold the same
-   * operations at the same offsets. The new buffer may be larger.
+   * Switches to another buffer, which must hold the same operations at the same offsets, and may be larger.
    */
   reset(bytes: Buffer): void {
     this.#bytes = bytes;
@@ -380,8 +360,7 @@ export class OperationCursor {
   }
 
   /**
-   * Moves to the next operation.
-   * @returns false after the last operation.
+   * Moves to the next operation, or returns false after the last.
    * @throws OperationFormatError if the operation is truncated.
    */
   next(): boolean {
@@ -417,7 +396,6 @@ export class OperationCursor {
     return this.kind === KIND_RENEW;
   }
 
-  /** True for a put whose value is not UTF-8. */
   get isBinary(): boolean {
     return (this.flags & FLAG_BINARY) !== 0;
   }
@@ -427,15 +405,12 @@ export class OperationCursor {
     return copyValue(this.#bytes, this.valueStart, this.end, this.isBinary);
   }
 
-  /** The time at which the current put's key expires, in ms since 1970, or null if it never expires. */
+  /** The current put's deadline in ms since 1970, or null if it has none. */
   get expiresAtMs(): number | null {
     return (this.flags & FLAG_EXPIRY) === 0 ? null : expiryAt(this.#bytes, this.start);
   }
 
-  /**
-   * True for a delete that the primary wrote because the key expired. Such a delete has an all-zero request
-   * id.
-   */
+  /** True for the delete of an expired key, which has the request id `NO_REQUEST`. */
   get isExpiry(): boolean {
     return (
       this.kind === KIND_DELETE &&
@@ -450,9 +425,7 @@ export class OperationCursor {
     return this.#bytes.toString('hex', this.keyStart - REQUEST_ID_BYTES, this.keyStart);
   }
 
-  /**
-   * The lowest version of the log format that includes this operation. `write-level.ts` lists the versions.
-   */
+  /** The write level that this operation needs. */
   get writeLevel(): number {
     if (this.isIdempotencyRecord) return Math.max(WRITE_KINDS.answers.level, this.upgradeLevel ?? 0);
     if (this.isPagePut) return WRITE_KINDS.pages.level;
@@ -468,11 +441,7 @@ export class OperationCursor {
       : undefined;
   }
 
-  /**
-   * True if the operation is an idempotency record. Such a record stores a request's outcome, so that retries
-   * with the same idempotency key can be answered. The record's key field holds the request's id. The value
-   * field holds the request's hash and the outcome.
-   */
+  /** The record's key field holds the request id, and its value field the fingerprint and the outcome. */
   get isIdempotencyRecord(): boolean {
     return this.kind === KIND_ANSWER;
   }
@@ -484,9 +453,8 @@ export class OperationCursor {
 }
 
 /**
- * Checks that a log frame's payload consists of exactly `count` valid operations.
- * @returns the decoded operation if it marks the beginning or end of an epoch; otherwise undefined. Such an
- * operation is always the only one in its payload.
+ * Checks that a frame's payload consists of exactly `count` valid operations.
+ * @returns the control operation, if there is one. It is always alone in its payload.
  * @throws OperationFormatError if the check fails, including for an unknown kind of operation or flag.
  */
 export function checkOperations(payload: Buffer, count: number): ControlOperation | undefined {
@@ -517,10 +485,7 @@ export function checkOperations(payload: Buffer, count: number): ControlOperatio
   return undefined;
 }
 
-/**
- * Decodes a whole payload.
- * @throws OperationFormatError if the payload does not pass `checkOperations`.
- */
+/** @throws OperationFormatError if the payload does not pass `checkOperations`. */
 export function decodeOperations(payload: Buffer, count: number): Operation[] {
   const control = checkOperations(payload, count);
   if (control !== undefined) return [control];
@@ -591,7 +556,6 @@ function checkAnswer(payload: Buffer, { flags, keyStart, valueStart, end }: Oper
   }
 }
 
-/** Decodes the idempotency record at the cursor. */
 export function decodeIdempotencyRecord(
   payload: Buffer,
   { keyStart, valueStart, end }: OperationCursor,
@@ -605,7 +569,6 @@ export function decodeIdempotencyRecord(
   };
 }
 
-/** Decodes the renewal at the cursor. */
 export function decodeRenewal(payload: Buffer, cursor: OperationCursor): RenewOperation {
   const { keyStart, valueStart, end, expiresAtMs } = cursor;
   return {

@@ -6,7 +6,7 @@ export interface PutOperation {
   readonly kind: 'put';
   readonly key: string;
   readonly value: Value;
-  /** The key's deadline in wall-clock ms since 1970; undefined = it never expires. */
+  /** The key's deadline, in ms since 1970 of cluster time. Without one, the key never expires. */
   readonly expiresAtMs?: number;
   /** 32 hex digits, which clients can't set. Only those of `KEPT_MARKS` have a meaning. */
   readonly requestId?: string;
@@ -23,14 +23,11 @@ export interface RenewOperation extends Pick<PutOperation, 'key' | 'expiresAtMs'
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
-  /** If this id is all zeros (`NO_REQUEST`), no client has deleted the key: it expired or was evicted. */
+  /** It is `NO_REQUEST` if the key has expired or was evicted. */
   readonly requestId?: string;
 }
 
-/**
- * A special request id of all zeros. A delete with this id means that the key has expired.
- * Older releases see an ordinary delete.
- */
+/** A delete with this request id means that the key has expired. Older releases see an ordinary delete. */
 export const NO_REQUEST = '0'.repeat(32);
 
 /** The part of a row that a put has left as it was. */
@@ -47,20 +44,14 @@ export function isExpiry(operation: DataOperation): boolean {
   return operation.kind === 'delete' && operation.requestId === NO_REQUEST;
 }
 
-/**
- * A log record that stores the outcome of a request with an idempotency key, for answering retries.
- * It is committed in the same batch as the request's writes. If the request wrote nothing, it stands alone.
- */
+/** An idempotency record. It is in the same batch as the request's writes, or alone if there are none. */
 export interface IdempotencyOperation {
   readonly kind: 'answer';
-  /** The request's id: 32 hex digits derived from its idempotency key. */
+  /** 32 hex digits derived from the idempotency key. */
   readonly requestId: string;
-  /**
-   * A hash of the request, as 16 hex digits. It is used to detect that a different request has reused the
-   * idempotency key.
-   */
+  /** A hash of the request, as 16 hex digits. It detects another request with the same idempotency key. */
   readonly fingerprint: string;
-  /** The request's outcome, in the format that `idempotency-record.ts` describes. */
+  /** `idempotency-record.ts` describes the format. */
   readonly outcome: string;
 }
 
@@ -73,16 +64,13 @@ export interface EpochBeginOperation {
   readonly epoch: EpochRef;
   /** The previous epoch, or null if this is the cluster's first epoch. */
   readonly parent: EpochRef | null;
-  /** The end of the previous epoch, which is the point in the log just before this log record. */
+  /** The end of the previous epoch, just before this record. */
   readonly parentEnd: LogPoint;
   /** How many operations the operator allowed a forced promotion to lose. Null means an unknown number. */
   readonly acceptedLoss: number | null;
 }
 
-/**
- * The last log record of an epoch whose primary handed its role to another node. The old primary accepts no
- * write after this record.
- */
+/** The last record of an epoch that ends with a switchover. The old primary accepts no write after it. */
 export interface EpochEndOperation {
   readonly kind: 'epoch-end';
   /** The id of the node that takes over as primary, as 32 hex digits. */
@@ -95,18 +83,15 @@ export type DataOperation = PutOperation | DeleteOperation;
 export type ControlOperation = EpochBeginOperation | EpochEndOperation;
 export type Operation = DataOperation | RenewOperation | IdempotencyOperation | ControlOperation;
 
-/**
- * Operations that were committed together. Every node applies all of them or none.
- * The log stores a batch as one frame.
- */
+/** Operations that were committed together, as one frame. Every node applies all of them or none. */
 export interface Batch {
   readonly firstLsn: number;
   readonly lastLsn: number;
   readonly epochNumber: number;
-  /** Wall clock of the primary when the batch was closed, in ms. */
+  /** The cluster time at which the primary closed the batch, in ms since 1970. */
   readonly wallMs: number;
-  /** The log's chain (rolling checksum) at the end of this batch. */
+  /** The log's chain at the end of this batch. */
   readonly chain: number;
-  /** The batch's operations in their binary log encoding (see operation-codec.ts). */
+  /** The operations as operation-codec.ts encodes them. */
   readonly payload: Buffer;
 }

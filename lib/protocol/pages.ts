@@ -22,10 +22,7 @@ export const PAGE_SUFFIX_BYTES = PAGE_MARK.length + PAGE_ID_LENGTH;
 const INDEX_FIELD = '~shiplog-c7f3e19a/pages';
 const INDEX_START = `{"${INDEX_FIELD}":`;
 const PAGE_ID = /^[0-9a-f]{32}$/;
-/**
- * Matches the start of a root: an optional type marker, and then the page index. It is anchored, so that a
- * user's value that merely contains an index does not match.
- */
+/** An optional type mark, and then the page index. A value that merely contains an index does not match. */
 const ROOT_START = /^(\{"~shiplog-c7f3e19a\/\w+":\n)?\{"~shiplog-c7f3e19a\/pages":/;
 const ROOT_START_BYTES_MAX = 64;
 /** Each level at least doubles the pages, so no real tree is this high. */
@@ -75,9 +72,7 @@ export function splitPageKey(key: string): { readonly rootKey: string; readonly 
   return { rootKey: key.slice(0, -PAGE_SUFFIX_BYTES), id: key.slice(-PAGE_ID_LENGTH) };
 }
 
-/**
- * Returns true for a page of this collection, and for the rare key that sorts between a root and its pages.
- */
+/** Returns true for a page of this collection, and for the rare key that sorts between it and its pages. */
 export function isAmongPages(key: string, rootKey: string): boolean {
   return key.startsWith(rootKey) && key.charCodeAt(rootKey.length) <= PAGE_MARK.charCodeAt(0);
 }

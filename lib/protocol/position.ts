@@ -1,10 +1,6 @@
 /**
- * A position identifies one point in the log, such as `1.c04d-42`. That example means:
- * - epoch number 1
- * - an epoch id that starts with the four hex digits c04d
- * - LSN 42
- *
- * Headers, ETags, the command line and log messages all use this form. Clients treat it as opaque.
+ * A position such as `1.c04d-42` consists of the epoch's number, the epoch's tag and an LSN. Headers, ETags,
+ * the command line and log messages all use this form. Clients treat it as opaque.
  */
 export interface Position {
   readonly epochNumber: number;
@@ -22,7 +18,7 @@ export function formatPosition(position: Position): string {
   return `${position.epochNumber}.${position.epochTag}-${position.lsn}`;
 }
 
-/** Parses a position such as `1.c04d-42`. Returns undefined if the text is not a valid position. */
+/** Returns undefined if the text is not a valid position. */
 export function parsePosition(text: string): Position | undefined {
   const match = POSITION_PATTERN.exec(text);
   if (match === null) return undefined;

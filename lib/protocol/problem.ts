@@ -3,7 +3,7 @@ import { ERROR_KINDS, ShiplogError, isErrorCode } from '../base/errors.ts';
 
 /**
  * Formats an error as one line of JSON.
- * @param detail the text to send instead of the error's message. Use it to hide that message from clients.
+ * @param detail replaces the error's message, to hide that from clients.
  */
 export function problemText(error: ShiplogError, detail: string = error.message): string {
   const { title, status } = ERROR_KINDS[error.code];

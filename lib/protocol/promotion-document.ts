@@ -3,9 +3,7 @@ import type { EpochRef } from './epoch-history.ts';
 import { ShiplogError } from '../base/errors.ts';
 
 export interface PromoteOptions {
-  /**
-   * If true, the promotion proceeds even if a safety check fails. `acceptLoss` still limits the data loss.
-   */
+  /** Proceeds even if a safety check fails. `acceptLoss` still limits the data loss. */
   readonly force: boolean;
   /**
    * How much data the promotion may lose:
@@ -46,7 +44,6 @@ export interface PlannedMember {
 }
 
 export interface PromotionPlan {
-  /** The kind of promotion that would take place. `none` means that the node is already the primary. */
   readonly kind: PromotionKind;
   readonly target: PlannedMember;
   readonly primary: PlannedMember | null;
@@ -64,8 +61,7 @@ export interface PromotionRefusal {
   /** URL of the node that should be promoted instead. */
   readonly betterUrl: string | null;
   /**
-   * The exact command that the operator can try next. It either promotes a better suited node, or overrides
-   * the refusal.
+   * The command that the operator can try next: it promotes a better suited node, or overrides the refusal.
    */
   readonly command: string | null;
 }

@@ -1,6 +1,6 @@
 /**
- * The operations that clients can request. Puts and deletes go into the log as they are. The others, such as
- * an increment, are called derived: the primary computes their result and logs it as a put.
+ * The operations that clients can request. Puts and deletes go into the log as they are. The others are
+ * *derived*: the primary computes their result, and logs it as a put.
  */
 import { ShiplogError } from '../base/errors.ts';
 import { type Expiry, parseDeadline, parseTtl } from './expiry.ts';
@@ -12,11 +12,7 @@ import type { RowContent } from './row.ts';
 import { type Value, isBinary } from './value.ts';
 import { isPageKey } from './pages.ts';
 
-/**
- * A put whose expiry time is unknown until the put executes. There are two cases:
- * - The put has a TTL, which starts at execution.
- * - The put keeps the expiry time that the key has at that moment.
- */
+/** A put whose deadline is unknown until it executes, because it has a TTL or keeps the key's deadline. */
 export interface TimedPut {
   readonly kind: 'timed-put';
   readonly key: string;
@@ -24,7 +20,7 @@ export interface TimedPut {
   readonly expiry: Expiry;
 }
 
-/** An operation that changes a key's expiry time and keeps the key's value. */
+/** Changes a key's deadline, and keeps its value. */
 export interface Touch {
   readonly kind: 'touch';
   readonly key: string;
@@ -47,8 +43,8 @@ export type DerivedOperation = Increment | TimedPut | Touch | KeyCheck;
 export type RequestedOperation = DataOperation | ForcedDelete | DerivedOperation;
 
 /**
- * A request with an idempotency key. The key can be turned into an id in several ways (see
- * http/request/request-ids.ts), so a node looks up every one of those ids to recognize a retry.
+ * An idempotency key can be turned into an id in several ways (see http/request/request-ids.ts). A node looks
+ * up all of them to recognize a retry.
  */
 export interface AliasedRequest extends IdempotentRequest {
   /** The ids other than `requestId` under which an earlier attempt of this request may be stored. */
@@ -76,12 +72,10 @@ export function setsBinaryValue(operation: RequestedOperation): boolean {
 }
 
 /**
- * Converts an operation into a plain put for the log. The result depends on the key's current row or on the
- * time.
+ * Converts an operation into a plain put for the log.
  * @param present returns the key's current row.
- * @returns the put, except in two cases:
- * - If an increment is refused, the result is the reason.
- * - If a `Touch` (a change of expiry) does not find its key, the result is undefined. So is that of a check.
+ * @returns the put, or the reason why an increment is refused. It is undefined for a check, and for a touch
+ *   that does not find its key.
  */
 export function derive(
   wanted: DerivedOperation,
@@ -150,10 +144,8 @@ export function putIn(
 }
 
 /**
- * Returns a stand-in operation that takes about as many bytes in the log as `wanted` will.
- *
- * For a `Touch` (a change of expiry), the stand-in underestimates the size. A `Touch` counts with the
- * key's whole value, and that value is not known yet.
+ * Returns a stand-in that takes about as many bytes in the log as `wanted` will. It is too small for a touch,
+ * which counts with the key's whole value, because that value is not known yet.
  */
 export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;

@@ -15,9 +15,7 @@ export const RESERVATION_MS_MAX = 1_000;
 const RESERVATION_MS_MIN = 50;
 
 export interface ReservationRequest {
-  /**
-   * How long the keys should stay reserved between the response and the client's next batch. 0 releases them.
-   */
+  /** How long the keys stay reserved between the response and the client's next batch. 0 releases them. */
   readonly lengthMs: number;
   /** The id of the reservation that the previous response granted. */
   readonly id?: string | undefined;

@@ -21,7 +21,7 @@ export interface StoredRow {
   readonly value: Value;
   /** LSN of the row's last write. */
   readonly lsn: number;
-  /** The row's deadline in wall-clock ms since 1970; null = it never expires. */
+  /** The row's deadline, in ms since 1970 of cluster time, or null if it never expires. */
   readonly expiresAtMs: number | null;
 }
 
@@ -48,23 +48,22 @@ export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): numbe
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
   const ofValue = mixText(ofKey, value);
-  // A row without a deadline must keep the hash that it had in releases before keys could expire. So mix in
-  // the deadline only if there is one.
+  // A row without a deadline must keep the hash that it had in releases before keys could expire.
   const ofAll =
     expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);
-  // Scramble the hash, so that similar rows get very different hashes. The checksum of a table is the sum of
-  // its row hashes, and small changes in two rows could otherwise cancel out.
+  // A table's checksum is the sum of its rows' hashes. Without scrambling, small changes in two rows could
+  // cancel out.
   return scatter(ofAll) || 1;
 }
 
-/** A row as it is written to exports and to salvage files (which hold writes that a failover set aside). */
+/** A row as it is written to exports and salvage files. */
 export type RowDocument = ValueDocument & {
   readonly key: string;
   /** The row's deadline, ISO 8601. */
   readonly expires?: string;
 };
 
-/** A row's key, value and expiry, without its LSN. Both a stored row and a put operation fit this type. */
+/** A row without its LSN. Both a stored row and a put fit this type. */
 export type RowContent = Pick<KeyedRow, 'key' | 'value'> & { readonly expiresAtMs?: number | null };
 
 export function documentOf({ key, value, expiresAtMs }: RowContent): RowDocument {

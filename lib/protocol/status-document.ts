@@ -25,7 +25,7 @@ export interface NodeStatus {
    * new primary.
    */
   readonly role: NodeRole;
-  /** A state machine manages the node's role. This is the one-word name of its current state. */
+  /** The state of the node's role machine, in one word. */
   readonly state: string;
   readonly url: string;
   readonly dataDirectory: string;
@@ -39,7 +39,7 @@ export interface NodeStatus {
     readonly applied: string;
     readonly checkpointed: string;
   };
-  /** True if this node is up to date: its reads see every write acknowledged at the ack level `step`. */
+  /** True if this node's reads see every write acknowledged at the ack level `step`. */
   readonly inStep: boolean;
   /** Why reads on this node may be stale, or null if the node knows of no such reason. */
   readonly doubt: StepDoubt | null;
@@ -54,15 +54,9 @@ export interface NodeStatus {
   readonly followers: readonly FollowerStatus[];
   /** The long-running tasks that are under way, such as a snapshot download, with their progress. */
   readonly tasks: readonly TaskStatus[];
-  /**
-   * This node's vote to promote a node to primary. It is null if there is no vote, or if the promotion has
-   * finished. The vote is kept on disk, so it survives a restart.
-   */
+  /** This node's vote for a promotion, or null if there is none or it has finished. It survives a restart. */
   readonly promise: VoteStatus | null;
-  /**
-   * Why this node is fenced, or null if it is not. A fenced node is shut out of the cluster until it rejoins,
-   * for example because its log has diverged from the primary's.
-   */
+  /** Why this node is fenced, or null if it is not. It stays fenced until it rejoins. */
   readonly fence: FenceStatus | null;
   /** The state of automatic failover, or null if this node has no arbiter. */
   readonly failover: FailoverStatus | null;
@@ -78,7 +72,7 @@ export interface NodeStatus {
   readonly bounds?: readonly BoundStatus[];
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
   readonly table: TableStatus & { readonly reason: string | null };
-  /** The names of the salvage files. They hold writes that a failover set aside for an operator to review. */
+  /** The names of the salvage files. */
   readonly salvage: readonly string[];
   readonly log: { readonly segments: number; readonly bytes: number; readonly firstLsn: number };
   readonly disk: DiskStatus;
@@ -129,7 +123,7 @@ export interface VoteStatus {
 
 export interface FenceStatus {
   /**
-   * Why the node is fenced (shut out of the cluster):
+   * Why the node is fenced:
    *
    *   superseded   another node has become primary in a later epoch
    *   conflict     another node is in an epoch with the same number as this node's, but a different id
@@ -139,8 +133,7 @@ export interface FenceStatus {
   readonly kind: 'superseded' | 'conflict' | 'lost-data' | 'diverged';
   readonly reason: string;
   /**
-   * True if this node stopped replicating because the node that it was told to follow belongs to another
-   * cluster. This node's data is left untouched.
+   * True if the node that this one was told to follow belongs to another cluster. The data is left untouched.
    */
   readonly isForeign?: boolean;
 }
