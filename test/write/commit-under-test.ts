@@ -86,6 +86,7 @@ export class CommitUnderTest {
     options: {
       onCall?: (call: DiskCall) => DiskFault | undefined;
       delay?: (call: DiskCall) => Promise<void>;
+      applyDelayMs?: number;
     } = {},
   ): Promise<CommitUnderTest> {
     const calls: DiskCall[] = [];
@@ -112,7 +113,7 @@ export class CommitUnderTest {
       applied: { lsn: 0, chain: 0, history: EpochHistory.EMPTY },
       segmentBytes: 1 << 26,
     });
-    const test = new CommitUnderTest(clock, disk, wal, calls);
+    const test = new CommitUnderTest(clock, disk, wal, calls, options.applyDelayMs);
     await clock.until(
       test.committer.commit([
         frameOf(
@@ -137,7 +138,7 @@ export class CommitUnderTest {
     return test;
   }
 
-  private constructor(clock: FakeClock, disk: MemoryDisk, wal: Wal, calls: DiskCall[]) {
+  private constructor(clock: FakeClock, disk: MemoryDisk, wal: Wal, calls: DiskCall[], applyDelayMs = 0) {
     this.clock = clock;
     this.disk = disk;
     this.wal = wal;
@@ -148,7 +149,7 @@ export class CommitUnderTest {
     this.table = new VisibleTable({
       store: this.gate.store,
       cacheBytes: 4_000,
-      applyDelayMs: 0,
+      applyDelayMs,
       clock,
       time: new ClusterTime({ clock, leads: () => true }),
       logger,

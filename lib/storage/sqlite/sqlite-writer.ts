@@ -2,10 +2,12 @@
 import type { Database, Statement } from 'better-sqlite3';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { assert, messageOf } from '../../base/errors.ts';
+import { KIB } from '../../base/limits.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { type KeyedRow, digestOfRow } from '../../protocol/row.ts';
 import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
 import { isText } from '../../base/utf8.ts';
+import { WRITER_CACHE_BYTES } from '../table/apply-plan.ts';
 import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from './row-hints.ts';
@@ -38,12 +40,6 @@ const EMPTYING_WAIT_MS = 100;
 
 /** One SQL statement looks up this many keys, which saves most of the overhead of calling SQLite. */
 const KEYS_PER_LOOKUP = 32;
-
-/**
- * The size of the writer's SQLite page cache. It holds the whole index of idempotency records. Their ids are
- * random, so inserts touch pages all over that index.
- */
-const PAGE_CACHE_KIB = 48 * 1024;
 
 /**
  * A transaction's keys are sorted only if the table has more rows than this. The key index of a smaller table
@@ -101,7 +97,7 @@ export class SqliteWriter {
     { idempotencyBounds, meters = new PrefixMeters() }: SqliteWriterOptions,
   ) {
     this.#database = database;
-    database.pragma(`cache_size = -${PAGE_CACHE_KIB}`);
+    database.pragma(`cache_size = -${WRITER_CACHE_BYTES / KIB}`);
     this.#records = new IdempotencyTable(database, idempotencyBounds);
     this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
     this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!));

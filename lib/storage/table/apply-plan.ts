@@ -7,8 +7,9 @@
  *
  * Two limits keep a transaction from growing too large:
  * - Its duration. Exports, deleting by prefix or by expiry, and shutting down must all wait for the transaction.
- * - The bytes that it writes. At the commit, SQLite may write all the transaction's pages again in one burst.
- *   The burst delays other disk syncs, and clients are waiting for those syncs.
+ * - The bytes that it writes. Pages that outgrow SQLite's cache go to its WAL early. If one of them changes again, the
+ *   commit rewrites the checksums of all later pages, so the disk gets them twice. That burst also delays other
+ *   disk syncs, and clients are waiting for those syncs.
  */
 import { LIMITS, MIB } from '../../base/limits.ts';
 
@@ -46,17 +47,23 @@ export interface ApplyPlan {
 /** Unapplied operations are kept in buffers of about this size. */
 export const BUFFER_BYTES = 8 * MIB;
 
+/**
+ * The size of the writer's SQLite page cache. It holds the whole index of idempotency records. Their ids are
+ * random, so inserts touch pages all over that index.
+ */
+export const WRITER_CACHE_BYTES = 48 * MIB;
+
 const TRANSACTION_BUFFERS_MAX = 8;
 const TRANSACTION_MS_MAX = 6_000;
 /** A transaction should write at most this much to SQLite's WAL. */
 const TRANSACTION_WRITTEN_BYTES_MAX = 160 * MIB;
 /**
  * Above this `amplification`, almost every key of a transaction is on a different page. A large transaction
- * then saves nothing, so each transaction should write at most `SCATTERED_WRITTEN_BYTES_MAX` to the WAL.
+ * then saves nothing, so its pages should fit into the writer's cache, with a margin for a wrong estimate.
  */
 const SCATTERED_AMPLIFICATION = 10;
-const SCATTERED_WRITTEN_BYTES_MAX = 48 * MIB;
-const TRANSACTION_BYTES_MIN = 2 * MIB;
+const SCATTERED_WRITTEN_BYTES_MAX = WRITER_CACHE_BYTES - 8 * MIB;
+const UNMEASURED_TRANSACTION_BYTES_MAX = 2 * MIB;
 const TARGET_BYTES_MIN = 32 * MIB;
 /** The target size of the backlog, as a multiple of the size of one SQLite transaction. */
 const TRANSACTIONS_PER_TARGET = 2.5;
@@ -72,12 +79,14 @@ export function planApplying(tableBytes: number, { bytesPerMs, amplification }: 
   const buffersMax = clamp(Math.round(transactionBytes / BUFFER_BYTES), 1, TRANSACTION_BUFFERS_MAX);
   const targetBytesMax = sizeFactor * TARGET_BYTES_MIN;
   const isScattered = sizeFactor > 1 && amplification > SCATTERED_AMPLIFICATION;
+  const scatteredBytesMax =
+    amplification === Infinity
+      ? UNMEASURED_TRANSACTION_BYTES_MAX
+      : SCATTERED_WRITTEN_BYTES_MAX / amplification;
   return {
     gatherFactor: factorOf(Math.min(sizeFactor, buffersMax)),
     buffersMax,
-    transactionBytesMax: isScattered
-      ? Math.max(SCATTERED_WRITTEN_BYTES_MAX / amplification, TRANSACTION_BYTES_MIN)
-      : Infinity,
+    transactionBytesMax: isScattered ? scatteredBytesMax : Infinity,
     backlogTargetBytes: clamp(TRANSACTIONS_PER_TARGET * transactionBytes, TARGET_BYTES_MIN, targetBytesMax),
     // This limit must not depend on SQLite's measured speed. Otherwise one slow transaction could lower the
     // limit below the current backlog, and all writes would stall.

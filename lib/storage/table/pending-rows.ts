@@ -73,6 +73,10 @@ export class PendingRows {
     return this.#batches.length === 0;
   }
 
+  get isPartlyApplied(): boolean {
+    return this.#appliedCount > 0;
+  }
+
   get operationCount(): number {
     return this.#operationCount;
   }

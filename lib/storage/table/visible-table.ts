@@ -60,8 +60,8 @@ interface DigestRequest {
 /** A buffer of unapplied operations is full at this many operations, or at `BUFFER_BYTES`. */
 const BUFFER_OPERATIONS_MAX = 65_536;
 /**
- * The store's speed is measured only on transactions of at least this size. In a smaller transaction, fixed
- * costs take most of the time.
+ * The store's speed is measured only on transactions of at least this size, or as large as the plan allows. In a
+ * smaller transaction, fixed costs take most of the time.
  */
 const MEASURED_BYTES_MIN = 1 * MIB;
 /**
@@ -568,6 +568,7 @@ export class VisibleTable implements Backlog {
     if (oldest.isEmpty) return false;
     if (
       this.#isDelayOver ||
+      oldest.isPartlyApplied ||
       this.#delayMs === 0 ||
       this.#digestRequests.length > 0 ||
       this.#hurryLsn > this.applied.lsn
@@ -677,7 +678,7 @@ export class VisibleTable implements Backlog {
     if (this.#unappliedBytes === 0) {
       // The writes have paused. The next writes may be of another kind, and cost far more.
       this.#cost = UNKNOWN_COST;
-    } else if (bytes >= MEASURED_BYTES_MIN) {
+    } else if (bytes >= Math.min(MEASURED_BYTES_MIN, this.#plan.transactionBytesMax)) {
       this.#cost = {
         bytesPerMs: bytes / this.#transactionTimer.estimateMs,
         amplification: (this.#options.store.lastWrittenBytes ?? 0) / bytes,

@@ -98,9 +98,12 @@ describe('VisibleTable', () => {
   it('applies a buffer in several transactions if each key of a large table costs a page', async () => {
     const test = await CommitUnderTest.create();
     stub(MemoryStore.prototype, 'sizeBytes').returns(1_000 * MIB);
-    Object.assign(test.gate.store, { lastWrittenBytes: 1_000 * MIB });
     const applies = new Gate();
-    test.gate.beforeApply = () => applies.pass();
+    test.gate.beforeApply = (batches) => {
+      const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
+      Object.assign(test.gate.store, { lastWrittenBytes: 20 * bytes });
+      return applies.pass();
+    };
     const keys = ['first', 'a', 'b', 'c', 'd', 'e'];
     for (const key of keys) await test.clock.until(test.put(key, key.repeat(MIB)));
     applies.open();
@@ -108,6 +111,15 @@ describe('VisibleTable', () => {
     expect(test.gate.applies, 'the last LSN of each transaction').to.deep.equal([2, 4, 6, 7]);
     expect(test.table.unappliedBytes).to.equal(0);
     for (const key of keys) expect(test.gate.store.get(key)?.value === key.repeat(MIB), key).to.equal(true);
+  });
+
+  it('applies the rest of a buffer without another delay', async () => {
+    stub(MemoryStore.prototype, 'sizeBytes').returns(1_000 * MIB);
+    const test = await CommitUnderTest.create({ applyDelayMs: 1_000 });
+    await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
+    for (const key of ['a', 'b', 'c']) await test.clock.until(test.put(key, key.repeat(MIB)));
+    await test.clock.advance(1_500);
+    expect(test.gate.applies, 'the last LSN of each transaction').to.deep.equal([1, 3, 4]);
   });
 
   it('tells what has happened to keys since, whether the store has it by now or not', async () => {
