@@ -14,10 +14,12 @@ export interface GeneratedLoad {
   readonly protocol: 'http' | 'etcd' | 'webdis' | 'resp' | 'postgres';
   readonly tokenFile?: string;
   readonly caFile?: string;
-  /** `fill` writes each key once; `mostly-get` writes a tenth. */
+  /** `fill` writes each key once, in random order; `mostly-get` writes a tenth. */
   readonly what: 'get' | 'set' | 'mostly-get' | 'fill';
   readonly keys: number;
   readonly valueBytes: number;
+  /** The TTL that each write gives its key. */
+  readonly ttlS?: number | undefined;
   readonly plan: LoadPlan;
   /** Each write is answered once so many replicas have it on their disks. */
   readonly replicas?: number;
@@ -39,16 +41,28 @@ export function generateLoad(load: GeneratedLoad): Promise<GeneratedFigures> {
   return new BenchProcess(command, GENERATOR_CORE).result();
 }
 
-export function protocolOf({ url, protocol, valueBytes, tokenFile, replicas = 0 }: GeneratedLoad): Protocol {
-  const accessToken = tokenFile && readFileSync(tokenFile, 'utf8').trim().split(/\s/).at(-1);
+export function protocolOf({
+  url,
+  protocol,
+  valueBytes,
+  ttlS,
+  tokenFile,
+  replicas = 0,
+}: GeneratedLoad): Protocol {
+  const accessToken = tokenFile && tokenIn(tokenFile);
   const protocols = {
-    http: () => new HttpProtocol({ url, valueBytes, accessToken, ...(replicas > 0 && { ack: replicas }) }),
-    etcd: () => etcdProtocol(valueBytes),
-    webdis: () => webdisProtocol(valueBytes),
-    resp: () => new RespProtocol(valueBytes, replicas),
+    http: () =>
+      new HttpProtocol({ url, valueBytes, ttlS, accessToken, ...(replicas > 0 && { ack: replicas }) }),
+    etcd: () => etcdProtocol(valueBytes, ttlS),
+    webdis: () => webdisProtocol(valueBytes, ttlS),
+    resp: () => new RespProtocol(valueBytes, replicas, ttlS),
     postgres: () => new PostgresProtocol(valueBytes),
   };
   return protocols[protocol]();
+}
+
+export function tokenIn(tokenFile: string): string {
+  return readFileSync(tokenFile, 'utf8').trim().split(/\s/).at(-1)!;
 }
 
 async function readWithWrk(load: GeneratedLoad): Promise<GeneratedFigures> {

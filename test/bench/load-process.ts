@@ -1,24 +1,25 @@
 /** Shiplog's own load generator as a process of the bench: load-process.ts JSON, see GeneratedLoad. */
 import { readFileSync } from 'node:fs';
 import { LoadGenerator } from '../../lib/tools/load-generator/load-generator.ts';
-import { eachKeyOnce, mixedWorkload } from '../../lib/tools/load-generator/workload.ts';
+import { type Workload, mixedWorkload } from '../../lib/tools/load-generator/workload.ts';
 import { realRawConnect } from '../../lib/env/network/real-raw-connection.ts';
 import { NO_TLS } from '../../lib/env/network/tls-credentials.ts';
 import { RealRandom } from '../../lib/env/real-random.ts';
 import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { withLogin } from './deployed/postgres-protocol.ts';
+import { fillOrder } from './fill-order.ts';
 import { type GeneratedLoad, type GeneratedFigures, protocolOf } from './generated-load.ts';
 
 const READ_PERCENT = { get: 100, 'mostly-get': 90, set: 0 } as const;
 
 const options = JSON.parse(process.argv[2]!) as GeneratedLoad;
-const { url, protocol, keys, what, plan, caFile } = options;
+const { url, protocol, keys, what, plan, caFile, ttlS } = options;
 const clock = new RealClock();
 const connect = realRawConnect(clock, () => ({
   ...NO_TLS,
   serverCas: caFile && readFileSync(caFile, 'utf8'),
 }));
-const open = protocol === 'postgres' ? withLogin(connect) : connect;
+const open = protocol === 'postgres' ? withLogin(connect, ttlS) : connect;
 let cpuBefore = process.cpuUsage();
 const load = await new LoadGenerator({
   clock,
@@ -26,7 +27,7 @@ const load = await new LoadGenerator({
   connect: (...args) => open(...args).finally(() => (cpuBefore = process.cpuUsage())),
   url,
   protocol: protocolOf(options),
-  workload: what === 'fill' ? eachKeyOnce('set') : mixedWorkload(new RealRandom(), READ_PERCENT[what], keys),
+  workload: what === 'fill' ? fillWorkload() : mixedWorkload(new RealRandom(), READ_PERCENT[what], keys),
   plan: what === 'fill' ? { ...plan, requestsMax: keys } : plan,
 }).run();
 const cpu = process.cpuUsage(cpuBefore);
@@ -45,3 +46,8 @@ const figures: GeneratedFigures = {
   cpuShare: (cpu.user + cpu.system) / 1_000 / load.elapsedMs,
 };
 console.log(`RESULT ${JSON.stringify(figures)}`);
+
+function fillWorkload(): Workload {
+  const order = fillOrder(keys).values();
+  return { kind: () => 'set', key: () => order.next().value! };
+}

@@ -1,6 +1,6 @@
 /** Where figures were measured: without it they mean nothing. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, statfsSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, statfsSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';
 
@@ -13,6 +13,8 @@ const FILE_SYSTEMS: Readonly<Record<number, string>> = {
   0x01021994: 'tmpfs',
   0x858458f6: 'ramfs',
 };
+
+const SECTOR_BYTES = 512;
 
 export interface Machine {
   readonly description: string;
@@ -30,6 +32,19 @@ export function describeMachine(directory: string): Machine {
     `load average ${loadavg()[0]!.toFixed(1)} at the start`,
   ];
   return { description: parts.join(', '), commit: commit() };
+}
+
+/**
+ * Syncs the directory's file system, and returns the bytes that all processes have written to its block device, or NaN
+ * without one. A process's own figure can be twice as high, because Linux counts a whole folio for one changed page.
+ */
+export function deviceBytesWritten(directory: string): number {
+  const { dev } = statSync(directory);
+  const path = `/sys/dev/block/${(dev >> 8) & 0xfff}:${(dev & 0xff) | ((dev >>> 12) & 0xfff00)}/stat`;
+  if (!existsSync(path)) return NaN;
+  spawnSync('sync', ['--file-system', directory]);
+  const [, , , , , , sectorCount] = readFileSync(path, 'utf8').trim().split(/ +/);
+  return SECTOR_BYTES * Number(sectorCount);
 }
 
 /** @throws Error on a file system in memory, where a sync costs nothing. */

@@ -12,20 +12,24 @@ import {
 export class RespProtocol implements Protocol {
   readonly #value: Buffer;
   readonly #replicas: number;
+  readonly #ttlS: number | undefined;
 
   /** @param replicas that each write waits for, by a `WAIT` in the same request. */
-  constructor(valueBytes: number, replicas = 0) {
+  constructor(valueBytes: number, replicas = 0, ttlS?: number) {
     this.#value = Buffer.alloc(valueBytes, 'v');
     this.#replicas = replicas;
+    this.#ttlS = ttlS;
   }
 
   template(kind: RequestKind): RequestTemplate {
     const key = `$${keyAt(0).length}\r\n${keyAt(0)}\r\n`;
     if (kind !== 'set') return templateOf(`*2\r\n$3\r\n${kind.toUpperCase()}\r\n${key}`, Buffer.alloc(0));
     const wait = this.#replicas === 0 ? '' : `*3\r\n$4\r\nWAIT\r\n$1\r\n${this.#replicas}\r\n$1\r\n0\r\n`;
+    const expiry =
+      this.#ttlS === undefined ? '' : `$2\r\nEX\r\n$${String(this.#ttlS).length}\r\n${this.#ttlS}\r\n`;
     return templateOf(
-      `*3\r\n$3\r\nSET\r\n${key}$${this.#value.length}\r\n`,
-      Buffer.concat([this.#value, Buffer.from(`\r\n${wait}`)]),
+      `*${expiry === '' ? 3 : 5}\r\n$3\r\nSET\r\n${key}$${this.#value.length}\r\n`,
+      Buffer.concat([this.#value, Buffer.from(`\r\n${expiry}${wait}`)]),
     );
   }
 

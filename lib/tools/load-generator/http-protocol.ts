@@ -16,17 +16,22 @@ export interface HttpProtocolOptions {
   readonly valueBytes: number;
   /** The ack level for writes. By default the server's configuration decides. */
   readonly ack?: AckLevel;
+  /** The TTL that each write gives its key. */
+  readonly ttlS?: number | undefined;
   readonly accessToken?: string | undefined;
 }
 
 export class HttpProtocol implements Protocol {
   readonly #hostLines: string;
   readonly #query: string;
+  readonly #setQuery: string;
   readonly #value: Buffer;
 
-  constructor({ url, valueBytes, ack, accessToken }: HttpProtocolOptions) {
+  constructor({ url, valueBytes, ack, ttlS, accessToken }: HttpProtocolOptions) {
     this.#hostLines = hostLines(url, accessToken);
     this.#query = ack === undefined ? '' : `?ack=${ack}`;
+    this.#setQuery =
+      ttlS === undefined ? this.#query : `${this.#query}${ack === undefined ? '?' : '&'}ttl=${ttlS}s`;
     this.#value = Buffer.alloc(valueBytes, 'v');
   }
 
@@ -40,7 +45,7 @@ export class HttpProtocol implements Protocol {
         return templateOf(
           this.#head(
             'POST',
-            `/set/${keyAt(0)}${this.#query}`,
+            `/set/${keyAt(0)}${this.#setQuery}`,
             `Content-Type: text/plain\r\nContent-Length: ${this.#value.length}\r\n`,
           ),
           this.#value,

@@ -6,11 +6,15 @@ const ETCD_CALLS = { get: 'range', set: 'put', del: 'deleterange' } as const;
 /** etcd takes keys in base64. This prefix and a key's digits are valid base64 as they stand. */
 const ETCD_PREFIX = 'YmVuY2g6';
 
-export function etcdProtocol(valueBytes: number): Protocol {
+/** In etcd, a key gets its TTL from a lease. The fill grants this one. */
+export const ETCD_LEASE = 1;
+
+export function etcdProtocol(valueBytes: number, ttlS?: number): Protocol {
   return {
     template(kind) {
-      const { key, value } = etcdRow(0, valueBytes);
-      const body = JSON.stringify(kind === 'set' ? { key, value } : { key });
+      const row = etcdRow(0, valueBytes, ttlS);
+      const { key } = row;
+      const body = JSON.stringify(kind === 'set' ? row : { key });
       const text = request(`POST /v3/kv/${ETCD_CALLS[kind]}`, body);
       return { bytes: Buffer.from(text), digitsAt: text.indexOf(key) + ETCD_PREFIX.length };
     },
@@ -18,15 +22,24 @@ export function etcdProtocol(valueBytes: number): Protocol {
   };
 }
 
-export function etcdRow(index: number, valueBytes: number): { readonly key: string; readonly value: string } {
-  return { key: keyAt(index).replace(KEY_PREFIX, ETCD_PREFIX), value: btoa('v'.repeat(valueBytes)) };
+export function etcdRow(
+  index: number,
+  valueBytes: number,
+  ttlS: number | undefined,
+): { readonly key: string; readonly value: string; readonly lease?: number } {
+  return {
+    key: keyAt(index).replace(KEY_PREFIX, ETCD_PREFIX),
+    value: btoa('v'.repeat(valueBytes)),
+    ...(ttlS !== undefined && { lease: ETCD_LEASE }),
+  };
 }
 
-export function webdisProtocol(valueBytes: number): Protocol {
+export function webdisProtocol(valueBytes: number, ttlS?: number): Protocol {
+  const setPath = ttlS === undefined ? `/SET/${keyAt(0)}` : `/SETEX/${keyAt(0)}/${ttlS}`;
   const requests = {
     // With `.txt`, Webdis returns the bare value, or 404.
     get: request(`GET /GET/${keyAt(0)}.txt`),
-    set: request(`PUT /SET/${keyAt(0)}`, 'v'.repeat(valueBytes)),
+    set: request(`PUT ${setPath}`, 'v'.repeat(valueBytes)),
     del: request(`GET /DEL/${keyAt(0)}`),
   };
   return { template: (kind) => templateOf(requests[kind], Buffer.alloc(0)), parser: httpAnswerParser };

@@ -1,8 +1,9 @@
 /** Starts the other stores that serve keys over HTTP: etcd, and Webdis in front of the peer. */
 import { writeFileSync } from 'node:fs';
 import { freePort } from '../../support/free-port.ts';
+import { fillOrder } from '../fill-order.ts';
 import type { Rig } from '../rows/rig.ts';
-import { etcdRow } from './http-protocols.ts';
+import { ETCD_LEASE, etcdRow } from './http-protocols.ts';
 import type { Scheme } from './pair-folder.ts';
 import { type Pair, issueCertificate, untilPrints } from './pairs.ts';
 
@@ -39,7 +40,7 @@ export async function startEtcd(rig: Rig, scheme: Scheme): Promise<Pair> {
       pids,
       target: { url, protocol: 'etcd', caFile },
       // `fetch` does not trust the certificate.
-      ...(scheme === 'http' && { fill: (keys, valueBytes) => fillEtcd(url, keys, valueBytes) }),
+      ...(scheme === 'http' && { fill: (keys, valueBytes, ttlS) => fillEtcd(url, keys, valueBytes, ttlS) }),
     };
   }
   throw new Error('etcd changed its leader during the start');
@@ -64,14 +65,24 @@ export async function startWebdis(rig: Rig, peer: Pair, launcher: readonly strin
   return { ...peer, label: 'Webdis', pids: [...peer.pids, pid], target: { url, protocol: 'webdis' } };
 }
 
-async function fillEtcd(url: string, keys: number, valueBytes: number): Promise<void> {
+async function fillEtcd(
+  url: string,
+  keys: number,
+  valueBytes: number,
+  ttlS: number | undefined,
+): Promise<void> {
+  if (ttlS !== undefined) await callEtcd(`${url}/v3/lease/grant`, { ID: ETCD_LEASE, TTL: ttlS });
+  const order = fillOrder(keys);
   for (let first = 0; first < keys; first += ETCD_TRANSACTION_PUTS_MAX) {
-    const length = Math.min(ETCD_TRANSACTION_PUTS_MAX, keys - first);
-    const success = Array.from({ length }, (_, index) => ({
-      requestPut: etcdRow(first + index, valueBytes),
+    const success = Array.from(order.subarray(first, first + ETCD_TRANSACTION_PUTS_MAX), (index) => ({
+      requestPut: etcdRow(index, valueBytes, ttlS),
     }));
-    const response = await fetch(`${url}/v3/kv/txn`, { method: 'POST', body: JSON.stringify({ success }) });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`etcd refused a transaction: ${text}`);
+    await callEtcd(`${url}/v3/kv/txn`, { success });
   }
+}
+
+async function callEtcd(url: string, request: object): Promise<void> {
+  const response = await fetch(url, { method: 'POST', body: JSON.stringify(request) });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`etcd refused ${url}: ${text}`);
 }

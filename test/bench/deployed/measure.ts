@@ -87,7 +87,7 @@ export async function measureLoads(
 }
 
 export async function fill(pair: Pair, keys: number): Promise<void> {
-  if (pair.fill !== undefined) return pair.fill(keys, VALUE_BYTES);
+  if (pair.fill !== undefined) return pair.fill(keys, VALUE_BYTES, pair.target.ttlS);
   const plan = { connections: 128, pipeline: 1 };
   await generateLoad({ ...pair.target, what: 'fill', keys, valueBytes: VALUE_BYTES, plan });
 }

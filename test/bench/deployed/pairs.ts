@@ -6,25 +6,30 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { KEY_PREFIX } from '../../../lib/tools/load-generator/protocol.ts';
+import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { freePort } from '../../support/free-port.ts';
 import { type IssuedCertificate, TestCa } from '../../support/test-ca.ts';
 import type { BenchProcess } from '../bench-process.ts';
-import { type GeneratedLoad, generateLoad } from '../generated-load.ts';
+import { type GeneratedLoad, generateLoad, tokenIn } from '../generated-load.ts';
 import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { type Rig, until } from '../rows/rig.ts';
 import { NODE_NAMES, type Scheme, initPair, nodeUrl, serveCommand } from './pair-folder.ts';
+import { expiryOf } from './postgres-protocol.ts';
 import { LAUNCHER } from '../../support/program.ts';
 
 const POLL_MS = 200;
+const CHECKPOINT_MS_MAX = 5 * 60_000;
 
 export interface Pair {
   readonly label: string;
   readonly pids: readonly number[];
-  readonly target: Pick<GeneratedLoad, 'url' | 'protocol' | 'replicas' | 'tokenFile' | 'caFile'>;
+  readonly target: Pick<GeneratedLoad, 'url' | 'protocol' | 'replicas' | 'tokenFile' | 'caFile' | 'ttlS'>;
   /** Shiplog applies writes to SQLite after it has answered them. */
   readonly appliesLater?: boolean;
-  /** Writes each key once, in bulk. */
-  readonly fill?: (keys: number, valueBytes: number) => Promise<void>;
+  /** Writes each key once, in bulk and in random order. */
+  readonly fill?: (keys: number, valueBytes: number, ttlS?: number) => Promise<void>;
+  /** Resolves once the servers have moved all writes from their logs into their tables' files. */
+  readonly checkpoint?: () => Promise<void>;
 }
 
 export async function startShiplogPair(
@@ -67,7 +72,31 @@ export async function startShiplogPair(
     replicaUrl: nodeUrl(folder, 'b', scheme),
     // With `ack=1` a write fails if the replica has dropped out, so no figure counts a single copy.
     target: { url, protocol: 'http', replicas: 1, tokenFile: `${folder}/client/write.token`, caFile },
+    // `fetch` does not trust the certificate.
+    ...(scheme === 'http' && { checkpoint: () => untilCheckpointed(folder) }),
   };
+}
+
+async function untilCheckpointed(folder: string): Promise<void> {
+  for (const name of NODE_NAMES) {
+    const isCheckpointed = async (): Promise<boolean> => {
+      const text = await fetchText(`${nodeUrl(folder, name, 'http')}/status`, `${folder}/admin.token`);
+      const { positions } = JSON.parse(text) as NodeStatus;
+      return positions.checkpointed === positions.durable;
+    };
+    await until(isCheckpointed, POLL_MS, `${name} has not checkpointed its log`, CHECKPOINT_MS_MAX);
+  }
+}
+
+/** @throws Error unless the node answers 200. */
+export async function fetchText(url: string, tokenFile: string, request: RequestInit = {}): Promise<string> {
+  const response = await fetch(url, {
+    ...request,
+    headers: { Authorization: `Bearer ${tokenIn(tokenFile)}` },
+  });
+  const text = await response.text();
+  if (response.status !== 200) throw new Error(`${url} answered ${response.status}: ${text}`);
+  return text;
 }
 
 export async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {
@@ -116,12 +145,13 @@ export async function startPeerPair(
     label: storeLabel('peer'),
     pids: [primary.pid, replica.pid],
     target: { ...target, replicas: 1 },
-    async fill(keys, valueBytes) {
+    async fill(keys, valueBytes, ttlS) {
       await generateLoad({
         ...target,
         what: 'fill',
         keys,
         valueBytes,
+        ttlS,
         plan: { connections: 8, pipeline: 64 },
       });
     },
@@ -148,17 +178,27 @@ export async function startPostgresPair(rig: Rig, launcher: readonly string[] = 
   const primaryPid = start('primary', port);
   await untilPrints(['pg_isready', login], /accepting/);
   run('pg_basebackup', login, '--pgdata=standby', '--write-recovery-conf', '--checkpoint=fast');
-  const standbyPid = start('standby', await freePort());
+  const standbyPort = await freePort();
+  const standbyPid = start('standby', standbyPort);
   run('psql', login, '--command=CREATE TABLE kv(key text PRIMARY KEY, value text)');
   return {
     label: `PostgreSQL ${readFileSync(join(folder, 'primary/PG_VERSION'), 'utf8').trim()}`,
     pids: [primaryPid, standbyPid],
     target: { url: `http://127.0.0.1:${port}`, protocol: 'postgres' },
-    async fill(keys, valueBytes) {
-      const row = `'${KEY_PREFIX}' || lpad(n::text, 8, '0'), repeat('v', ${valueBytes})`;
-      const insert = `INSERT INTO kv SELECT ${row} FROM generate_series(0, ${keys - 1}) n`;
+    async fill(keys, valueBytes, ttlS) {
+      let row = `'${KEY_PREFIX}' || lpad(n::text, 8, '0'), repeat('v', ${valueBytes})`;
+      if (ttlS !== undefined) {
+        run('psql', login, '--command=ALTER TABLE kv ADD expires timestamptz; CREATE INDEX ON kv(expires)');
+        row += `, ${expiryOf(ttlS)}`;
+      }
+      const insert = `INSERT INTO kv SELECT ${row} FROM generate_series(0, ${keys - 1}) n ORDER BY random()`;
       run('psql', login, `--command=${insert}`);
       run('psql', login, '--command=VACUUM ANALYZE kv');
+    },
+    async checkpoint() {
+      // The standby can write its pages only after it has replayed the primary's checkpoint. A commit waits for that.
+      run('psql', login, '--command=CHECKPOINT', "--command=COMMENT ON TABLE kv IS 'checkpointed'");
+      run('psql', `--dbname=postgresql://postgres@127.0.0.1:${standbyPort}`, '--command=CHECKPOINT');
     },
   };
 }

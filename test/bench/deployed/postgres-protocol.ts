@@ -17,6 +17,11 @@ const STATEMENTS: Readonly<Record<RequestKind, string>> = {
   del: 'DELETE FROM kv WHERE key = $1',
 };
 
+/** The SQL for the expiry time of a row that is written now. */
+export function expiryOf(ttlS: number): string {
+  return `now() + interval '${ttlS} s'`;
+}
+
 export class PostgresProtocol implements Protocol {
   readonly #value: string;
 
@@ -38,9 +43,9 @@ export class PostgresProtocol implements Protocol {
 }
 
 /** Wraps `connect`, so that each connection has logged in and prepared its statements. */
-export function withLogin(connect: RawConnect): RawConnect {
+export function withLogin(connect: RawConnect, ttlS?: number): RawConnect {
   const startup = message('', `${integer(3, 2)}${integer(0, 2)}user\0postgres\0\0`);
-  const parses = Object.entries(STATEMENTS).map(([name, sql]) =>
+  const parses = Object.entries(statementsOf(ttlS)).map(([name, sql]) =>
     message('P', `${name}\0${sql}\0${integer(0, 2)}`),
   );
   return async (url, handlers) => {
@@ -58,6 +63,14 @@ export function withLogin(connect: RawConnect): RawConnect {
     answer = undefined;
     return connection;
   };
+}
+
+function statementsOf(ttlS: number | undefined): typeof STATEMENTS {
+  if (ttlS === undefined) return STATEMENTS;
+  const set =
+    `INSERT INTO kv VALUES ($1, $2, ${expiryOf(ttlS)}) ` +
+    'ON CONFLICT (key) DO UPDATE SET value = $2, expires = excluded.expires';
+  return { ...STATEMENTS, set };
 }
 
 /** An answer ends with the message `Z`. It has failed if it contains an `E`. */

@@ -33,7 +33,11 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
     /1 writer: PostgreSQL/,
   ],
   'large-store': ['Shiplog', 'etcd', 'Webdis', PEER.name, 'PostgreSQL'].map(
-    (store) => new RegExp(`500 values.*64 readers: ${store}.*64 writers: ${store}`, 's'),
+    (store) =>
+      new RegExp(
+        `500 values.*64 readers: ${store}.*64 writers: ${store}.*per write.*${store}.*listing took \\d`,
+        's',
+      ),
   ),
   failover: [/stopped cleanly \| \d/, /killed \| \d/, /frozen \| [1-9]/],
   'redis-gateway': [/\d calls\/s/],
