@@ -47,11 +47,11 @@ export interface Reads {
   measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument>;
 
   /**
-   * Opens a copy of the table. The copy includes at least every write that clients can already read on this
-   * node. The export does not block writes.
+   * Opens a copy of the rows under `prefix`. It includes at least every write that clients can already read on
+   * this node. The export does not block writes.
    * @throws ShiplogError `overloaded`, or the same codes as `listKeys`.
    */
-  exportTable(): Promise<TableExport>;
+  exportTable(prefix?: string): Promise<TableExport>;
 
   /**
    * Resolves when clients can read all writes up to `position` on this node. The wait continues across epoch

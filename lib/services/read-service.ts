@@ -113,9 +113,9 @@ export class ReadService implements Reads {
     return engine;
   }
 
-  async exportTable(): Promise<TableExport> {
+  async exportTable(copiedPrefix = ''): Promise<TableExport> {
     const engine = await this.appliedEngine();
-    const opened = await this.#exports.open(engine.store);
+    const opened = await this.#exports.open(engine.store, copiedPrefix);
     const { clusterId, rowCount } = opened;
     // Compare all expiry times with the time at which the export started. A key that expires during the
     // download is still exported, because it existed when the table was copied.

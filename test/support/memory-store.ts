@@ -362,7 +362,7 @@ export class MemoryStore implements Store {
     }
   }
 
-  async copyTable(path: string): Promise<TableCopy> {
+  async copyTable(path: string, copiedPrefix = ''): Promise<TableCopy> {
     this.#assertOpen();
     assert(!(await this.#options.disk.exists(path)), `${path} exists already`);
     const { applied, rows, writeLevel } = this.#newest;
@@ -377,7 +377,7 @@ export class MemoryStore implements Store {
       rows: async function* (prefix) {
         for (const [key, row] of inOrder) {
           open();
-          if (key.startsWith(prefix)) yield { key, ...row };
+          if (key.startsWith(copiedPrefix) && key.startsWith(prefix)) yield { key, ...row };
         }
       },
       close: () => Promise.resolve(),

@@ -56,8 +56,8 @@ export class SnapshotUpload {
 
   async #withCopy<Result>(use: (copy: TableCopy) => Promise<Result>): Promise<Result> {
     const { source, signal } = this.#term;
-    const { clock, disk } = source.environment;
-    const path = `${source.copyDirectory}/archive-${source.nowMs()}.sqlite`;
+    const { clock } = source.environment;
+    const path = `${source.copyDirectory}/archive-${source.nowMs()}.sort`;
     const startedMs = clock.monotonicMs();
     let copy: TableCopy | undefined;
     try {
@@ -68,7 +68,6 @@ export class SnapshotUpload {
       return await use(copy);
     } finally {
       await copy?.close();
-      await disk.remove(path);
     }
   }
 

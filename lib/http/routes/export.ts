@@ -61,7 +61,7 @@ async function openExport(
 ): Promise<{ readonly table: TableExport; readonly keys: number }> {
   const ownKeys = grant.isLimited ? (await reads.countKeys({ prefix, showsPages: true })).count : undefined;
   try {
-    const table = await reads.exportTable();
+    const table = await reads.exportTable(prefix);
     return { table, keys: ownKeys ?? table.rowCount };
   } catch (cause) {
     if (!grant.isLimited || !isDiskFull(cause)) throw cause;

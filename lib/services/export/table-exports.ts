@@ -46,11 +46,11 @@ export class TableExports {
   }
 
   /**
-   * Opens an export by copying the table. The copy includes every operation that `store` applied before this
+   * Opens an export by copying the rows under `prefix`. The copy includes every operation that `store` applied before this
    * call.
    * @throws ShiplogError `overloaded`, `disk-full`, `store-failed`.
    */
-  async open(store: Store): Promise<OpenedExport> {
+  async open(store: Store, prefix = ''): Promise<OpenedExport> {
     if (this.#openCount >= LIMITS.exportsMax) {
       throw new ShiplogError(
         'overloaded',
@@ -59,9 +59,9 @@ export class TableExports {
     }
     this.#openCount += 1;
     this.#fileCount += 1;
-    const path = `${this.#options.directory}/export-${this.#fileCount}.sqlite`;
+    const path = `${this.#options.directory}/export-${this.#fileCount}.sort`;
     try {
-      const copy = await this.#copy(store, path);
+      const copy = await this.#copy(store, path, prefix);
       let closing: Promise<void> | undefined;
       const { clusterId, history, lsn, rowCount } = copy;
       return {
@@ -69,8 +69,8 @@ export class TableExports {
         history,
         lsn,
         rowCount,
-        rows: (prefix) => copy.rows(prefix),
-        close: () => (closing ??= this.#close(copy, path)),
+        rows: (wanted) => copy.rows(wanted),
+        close: () => (closing ??= this.#close(copy)),
       };
     } catch (error) {
       this.#openCount -= 1;
@@ -78,7 +78,7 @@ export class TableExports {
     }
   }
 
-  async #copy(store: Store, path: string): Promise<TableCopy> {
+  async #copy(store: Store, path: string, prefix: string): Promise<TableCopy> {
     const { disk, directory } = this.#options;
     const neededBytes = store.sizeBytes() + FREE_BYTES_MARGIN;
     const freeBytes = await disk.freeBytes(directory);
@@ -89,10 +89,9 @@ export class TableExports {
       );
     }
     try {
-      return await store.copyTable(path);
+      return await store.copyTable(path, prefix);
     } catch (error) {
-      // Remove any leftover file. For example, `copyTable` may have written the file and then failed to open
-      // it.
+      // The file may have been created, and have kept its name.
       await disk.remove(path).catch(() => {});
       if (isDiskFull(error)) {
         throw new ShiplogError('disk-full', `no space for an export: ${error.message}`, { cause: error });
@@ -101,10 +100,9 @@ export class TableExports {
     }
   }
 
-  async #close(copy: TableCopy, path: string): Promise<void> {
+  async #close(copy: TableCopy): Promise<void> {
     try {
       await copy.close();
-      await this.#options.disk.remove(path);
     } finally {
       this.#openCount -= 1;
     }

@@ -119,17 +119,6 @@ function removeSurplus(path: string): void {
   }
 }
 
-/** Copies the database to `path` without syncing it. On failure the file is removed. */
-export function copyDatabase(database: Database, path: string): void {
-  assert(!existsSync(path), `${path} exists already`);
-  try {
-    vacuumInto(database, path);
-  } catch (error) {
-    removeCopy(path);
-    throw error;
-  }
-}
-
 function vacuumInto(database: Database, path: string): void {
   // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
   database.pragma('synchronous = OFF');

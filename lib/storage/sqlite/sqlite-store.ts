@@ -65,6 +65,7 @@ import type {
   ApplyRequest,
   ApplyResult,
   KeyedRowsPage,
+  KeyedRowsRequest,
   OpenRequest,
   OpenedTable,
   RowsPage,
@@ -598,20 +599,18 @@ export class SqliteStore implements Store {
     }
   }
 
-  async copyTable(path: string): Promise<TableCopy> {
+  async copyTable(path: string, prefix = ''): Promise<TableCopy> {
     const thread = await this.#beginLongRead('copy');
     this.#copies.set(thread, path);
     try {
-      const { rowCount, writeLevel, ...applied } = await flushingCopy(
-        path,
-        thread.call('copyTable', { path }),
-      );
+      const { rowCount, writeLevel, ...applied } = await thread.call('copyTable', { path, prefix });
+      let readingId = 0;
       this.#longReads.delete(thread);
       return {
         ...stateOf(applied),
         rowCount,
         writeLevel,
-        rows: (prefix) => rowsOfCopy(thread, prefix),
+        rows: (wanted) => rowsOfCopy(thread, { prefix: wanted, readingId: (readingId += 1) }),
         close: () => this.#endTask(thread),
       };
     } catch (error) {
@@ -699,12 +698,12 @@ export class SqliteStore implements Store {
 /** A placeholder epoch for the snapshot of a new database, in which no epoch has begun yet. */
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 
-async function* rowsOfCopy(thread: StoreThread, prefix: string): AsyncGenerator<KeyedRow, void> {
-  for (let reading = thread.call('rowsByKey', { prefix, afterKey: null }); ;) {
+async function* rowsOfCopy(thread: StoreThread, request: KeyedRowsRequest): AsyncGenerator<KeyedRow, void> {
+  for (let reading = thread.call('rowsByKey', request); ;) {
     const { rows, isLast }: KeyedRowsPage = await reading;
     if (!isLast) {
       // The thread reads the next page meanwhile. The caller may stop before it needs that page.
-      reading = thread.call('rowsByKey', { prefix, afterKey: rows.at(-1)![0] });
+      reading = thread.call('rowsByKey', request);
       reading.catch(() => {});
     }
     for (const [key, value, lsn, expiresAtMs] of rows) yield receivedRow({ key, value, lsn, expiresAtMs });

@@ -10,13 +10,12 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { ShiplogError, assert, messageOf } from '../../base/errors.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
-import { DamageSearch } from '../../protocol/damage-search.ts';
 import type { TableDigest } from '../table/store.ts';
-import { TableDigester } from '../table/table-digest.ts';
 import { adoptDatabaseFile, identifyDatabaseFile, verifyDatabaseFile } from './database-file.ts';
+import { digestRows, removeSortFiles } from './digest-rows.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { IndexRebuild } from './index-rebuild.ts';
-import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
+import { KEYED_ROW_FIELDS } from './row-columns.ts';
 import { RowHints } from './row-hints.ts';
 import {
   formatOf,
@@ -27,7 +26,8 @@ import {
   readAppliedRecord,
   readAppliedState,
 } from './schema.ts';
-import { copyDatabase, digestFile, exportSnapshot } from './snapshot-export.ts';
+import { digestFile, exportSnapshot } from './snapshot-export.ts';
+import { SortedCopy } from './sorted-copy.ts';
 import { SqliteCheckpointer } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import { checkpointBeforeClose, openReader, openWriter } from './sqlite-connection.ts';
@@ -38,11 +38,12 @@ import {
   type ApplyResult,
   CLOSE_MESSAGE,
   type CopiedTable,
+  type CopyRequest,
   type DigestRequest,
-  type KeyedRowsPage,
-  type KeyedRowsRequest,
   type OpenRequest,
   type OpenedTable,
+  PAGE_LENGTH_MAX,
+  PAGE_ROWS_MAX,
   type RowsPage,
   type RowsRequest,
   type StoreCallMessage,
@@ -55,13 +56,6 @@ import { rewindDatabaseFile } from './table-rewind.ts';
 import { measureWalGrowth } from './wal-growth.ts';
 import { PrefixMeters } from './prefix-meters.ts';
 import type { PrefixSizes } from '../table/store.ts';
-
-/**
- * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
- * values total `PAGE_LENGTH_MAX` characters.
- */
-const PAGE_ROWS_MAX = 1_000;
-const PAGE_LENGTH_MAX = 1024 * 1024;
 
 /**
  * A background worker adds this number to its Unix nice value, which lowers its priority. If the worker
@@ -78,6 +72,7 @@ assert(port !== null, 'sqlite-worker.ts runs as a worker thread only');
 class SqliteWorker {
   #database: Database | undefined;
   #writer: SqliteWriter | undefined;
+  #copy: SortedCopy | undefined;
   readonly #meters = new PrefixMeters();
   #queue = Promise.resolve();
   readonly #indexRebuild = new IndexRebuild({
@@ -104,8 +99,8 @@ class SqliteWorker {
     pin: () => this.#pin(),
     digest: (request) => this.#digest(request),
     rowsAfter: (request) => this.#rowsAfter(request),
-    copyTable: ({ path }) => this.#copyTable(path),
-    rowsByKey: (request) => this.#rowsByKey(request),
+    copyTable: (request) => this.#copyTable(request),
+    rowsByKey: (request) => this.#copy!.nextPage(request),
     scan: ({ name, request }) => runScan(this.#databaseOrThrow(), name, request as never),
     prefetch: ({ keys }) => this.#prefetch(keys),
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
@@ -125,14 +120,16 @@ class SqliteWorker {
     return path ?? this.#database?.name ?? '';
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#database?.close();
+    await this.#copy?.close();
   }
 
   #open({ path, mode, hints, idempotencyBounds = DEFAULT_IDEMPOTENCY_BOUNDS }: OpenRequest): OpenedTable {
     assert(this.#database === undefined, 'a thread opens one database');
     this.#database = mode === 'write' ? openWriter(path) : openReader(path);
     if (mode === 'write') {
+      removeSortFiles(path);
       this.#writer = new SqliteWriter(this.#database, new RowHints(hints), {
         idempotencyBounds,
         meters: this.#meters,
@@ -214,30 +211,18 @@ class SqliteWorker {
     return { lsn, chain };
   }
 
-  #digest({ currentRound, round }: DigestRequest): Omit<TableDigest, 'lsn' | 'chain'> {
+  async #digest({ currentRound, round }: DigestRequest): Promise<Omit<TableDigest, 'lsn' | 'chain'>> {
     const database = this.#databaseOrThrow();
     assert(database.inTransaction, 'a digest is of a pinned state');
-    const digester = new TableDigester();
-    const search = new DamageSearch();
-    const rows = database
-      .prepare<[], [Buffer, Buffer, number, number | null]>(
-        'SELECT CAST(key AS BLOB), CAST(value AS BLOB), lsn, expires_at_ms FROM kv ORDER BY key',
-      )
-      .raw();
-    for (const [key, value, lsn, expiresAtMs] of rows.iterate()) {
-      if (currentRound[0] !== round) {
-        throw new ShiplogError(
-          'overloaded',
-          'the digest was given up, since writes would have had to wait for it; ' +
-            'ask again when there are fewer',
-        );
-      }
-      digester.add(key, value, { lsn, expiresAtMs });
-      search.add(key, value);
-    }
+    const digest = await digestRows(database, tableBytesOf(database), () => {
+      if (currentRound[0] === round) return;
+      throw new ShiplogError(
+        'overloaded',
+        'the digest was given up, since writes would have had to wait for it; ask again when there are fewer',
+      );
+    });
     database.exec('ROLLBACK');
-    const damagedCollections = search.finish();
-    return { ...digester.finish(), ...(damagedCollections && { damagedCollections }) };
+    return digest;
   }
 
   #rowsAfter({ afterLsn, afterRowId }: RowsRequest): RowsPage {
@@ -256,34 +241,11 @@ class SqliteWorker {
     return { rows, lastRowId: null };
   }
 
-  #copyTable(path: string): CopiedTable {
+  async #copyTable(request: CopyRequest): Promise<CopiedTable> {
     const database = this.#databaseOrThrow();
-    copyDatabase(database, path);
+    this.#copy = await SortedCopy.of(database, request);
     database.close();
-    this.#database = openReader(path);
-    return {
-      ...readAppliedRecord(this.#database),
-      rowCount: runScan(this.#database, 'countRows', undefined),
-      writeLevel: formatOf(this.#database),
-    };
-  }
-
-  #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {
-    // SQLite orders keys by their bytes, so all keys with the prefix are adjacent. Read from the first of
-    // them until a key does not match.
-    const statement = this.#databaseOrThrow().prepare<[string], RowTuple>(
-      `SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE key ${afterKey === null ? '>=' : '>'} ? ORDER BY key`,
-    );
-    const rows: RowTuple[] = [];
-    let length = 0;
-    for (const row of statement.raw().iterate(afterKey ?? prefix)) {
-      const [key, value] = row;
-      if (!key.startsWith(prefix)) break;
-      rows.push(row);
-      length += key.length + value.length;
-      if (rows.length >= PAGE_ROWS_MAX || length >= PAGE_LENGTH_MAX) return { rows, isLast: false };
-    }
-    return { rows, isLast: true };
+    return this.#copy.table;
   }
 
   #databaseOrThrow(): Database {
@@ -306,7 +268,7 @@ if (!(workerData as StoreThreadData).isAwaited) lowerPriority();
 port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
   worker.enqueue(async () => {
     if (message === CLOSE_MESSAGE) {
-      worker.close();
+      await worker.close();
       port.close();
     } else {
       port.postMessage(await replyTo(message));

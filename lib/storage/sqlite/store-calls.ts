@@ -10,6 +10,13 @@ import type { AppliedRecord } from './applied-record.ts';
 import type { RowTuple } from './row-columns.ts';
 import type { ScanName } from '../table/scans.ts';
 
+/**
+ * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
+ * values total `PAGE_LENGTH_MAX` characters.
+ */
+export const PAGE_ROWS_MAX = 1_000;
+export const PAGE_LENGTH_MAX = 1024 * 1024;
+
 export interface StoreCalls {
   /** Opens the thread's connection. Only the calls that end in `File` work without it. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
@@ -49,12 +56,9 @@ export interface StoreCalls {
    * moment.
    */
   readonly rowsAfter: { readonly request: RowsRequest; readonly result: RowsPage };
-  /**
-   * Copies the database to a new file at `path`. The worker thread then closes the original and opens the
-   * copy, so later calls to this thread read the copy.
-   */
-  readonly copyTable: { readonly request: { readonly path: string }; readonly result: CopiedTable };
-  /** Reads one page of a table copy, in key order. */
+  /** Sorts the table's rows into a copy. The thread then closes its connection, and takes only `rowsByKey`. */
+  readonly copyTable: { readonly request: CopyRequest; readonly result: CopiedTable };
+  /** Reads the next page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
   /** Calls `runScan`. */
   readonly scan: {
@@ -195,6 +199,11 @@ export interface RowsPage {
   readonly lastRowId: number | null;
 }
 
+export interface CopyRequest {
+  readonly path: string;
+  readonly prefix: string;
+}
+
 export interface CopiedTable extends AppliedRecord {
   readonly writeLevel: number;
   readonly rowCount: number;
@@ -202,8 +211,8 @@ export interface CopiedTable extends AppliedRecord {
 
 export interface KeyedRowsRequest {
   readonly prefix: string;
-  /** The last key of the previous page, or null for the first page. */
-  readonly afterKey: string | null;
+  /** A new id begins at the first page. */
+  readonly readingId: number;
 }
 
 export interface KeyedRowsPage {

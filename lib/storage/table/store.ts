@@ -70,20 +70,21 @@ export interface SnapshotFile extends LogPoint {
 }
 
 /**
- * A copy of the table at one position, in a separate file. Reading it blocks neither writes nor checkpoints.
+ * A copy of the table at one position, apart from the table. Reading it blocks neither writes nor checkpoints.
  */
 export interface TableCopy extends LogPoint {
   readonly writeLevel: number;
   readonly clusterId: string;
   readonly history: EpochHistory;
+  /** Counts all rows of the table, also those that were not copied. */
   readonly rowCount: number;
   /**
-   * Yields the rows whose keys begin with `prefix`, ordered by their keys' bytes. Only one page of rows is in
+   * Yields the copied rows whose keys begin with `prefix`, ordered by their keys' bytes. Only one page of rows is in
    * memory at a time.
    * @throws ShiplogError `store-failed`.
    */
   rows(prefix: string): AsyncIterable<KeyedRow>;
-  /** Closes the copy. The caller of `copyTable` must remove the file. */
+  /** Closes the copy, and frees its disk space. */
   close(): Promise<void>;
 }
 
@@ -210,11 +211,12 @@ export interface Store extends Scanner, StoreFile {
   rowsAfter(afterLsn: number): AsyncIterable<KeyedRow>;
 
   /**
-   * Copies the table to `path`, which must not exist, and opens the copy. The copy includes at least
-   * everything applied so far. Its file need not be durable. Closing the store also closes the copy.
+   * Copies the rows whose keys begin with `prefix`. The copy includes at least everything applied so far. It takes
+   * less disk space than the table, in a file that has the name `path` only for a moment. Closing the store also
+   * closes the copy.
    * @throws ShiplogError `store-failed`, `disk-full`.
    */
-  copyTable(path: string): Promise<TableCopy>;
+  copyTable(path: string, prefix?: string): Promise<TableCopy>;
 
   /**
    * Waits for work in progress to finish, and then closes the store. The wait can take minutes if the whole

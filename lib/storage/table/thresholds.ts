@@ -4,7 +4,7 @@
  * Tests can't afford tables of these sizes in each round, so they lower the thresholds. A variable does that for a
  * whole process, with its threads. It is no option of a node.
  */
-import { MIB } from '../../base/limits.ts';
+import { KIB, MIB } from '../../base/limits.ts';
 
 export const LOW_THRESHOLDS_VARIABLE = 'TEST_LOW_THRESHOLDS';
 
@@ -19,6 +19,10 @@ const USUAL = {
   fileScanBytes: 32 * MIB,
   /** A range delete finds this many keys with one query in key order, and the rest in row order. */
   rowOrderKeys: 1_024,
+  /** The digest of a smaller table walks the index, which is faster than a sort while the table is in memory. */
+  sortedDigestBytes: 64 * MIB,
+  /** A sort of the table's rows keeps this much in memory, and the rest in a temporary file. */
+  sortRunBytes: 16 * MIB,
 };
 
 export type TableThresholds = Readonly<typeof USUAL>;
@@ -29,6 +33,8 @@ const LOW: TableThresholds = {
   countingThreadBytes: 0,
   fileScanBytes: 0,
   rowOrderKeys: 0,
+  sortedDigestBytes: 0,
+  sortRunBytes: 16 * KIB,
 };
 
 export const thresholds: TableThresholds = process.env[LOW_THRESHOLDS_VARIABLE] === undefined ? USUAL : LOW;

@@ -13,13 +13,15 @@
  */
 import type { EpochHistory, LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
-import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
-import { DamageSearch, type DamagedCollections } from '../../protocol/damage-search.ts';
+import type { DamagedCollections } from '../../protocol/damage-search.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { lsnOfFileAlone } from '../sqlite/file-position.ts';
+import { scanFile } from '../sqlite/scan/file-scan.ts';
 import { readAppliedState } from '../sqlite/schema.ts';
 import { openReader } from '../sqlite/sqlite-connection.ts';
 import type { AppliedState } from '../table/store.ts';
+import { thresholds } from '../table/thresholds.ts';
+import { findDamagedCollections } from './damaged-collections.ts';
 import { type Finding, FindingList } from './finding.ts';
 import { type AppliedInLog, type LogVerification, verifyLog } from './log-verification.ts';
 import { type TableVerification, verifyTable } from './table-verification.ts';
@@ -122,7 +124,9 @@ export async function verifyGeneration(
       }
     }
     if (applied !== undefined) checkApplied(applied, generation, log, findings);
+    const rootKeys: string[] = [];
     const table = await compareTable(options, {
+      rootKeys,
       databasePath: generation.databasePath,
       database,
       applied,
@@ -137,8 +141,7 @@ export async function verifyGeneration(
       table,
       findings: findings.kept,
       findingCount: findings.count,
-      damagedCollections:
-        table && options.comparesValues !== false ? findDamagedCollections(database!) : undefined,
+      damagedCollections: table && findDamagedCollections(database!, rootKeys),
     };
   } finally {
     database?.close();
@@ -182,12 +185,16 @@ function checkFileLsn(fileLsn: number, log: LogVerification, findings: FindingLi
 }
 
 async function openDatabase(disk: Disk, path: string, findings: FindingList): Promise<Database | undefined> {
-  if (!(await disk.exists(path))) {
+  const file = await disk.describe(path);
+  if (file === undefined) {
     findings.add({ about: 'database', message: `${path} is missing` });
     return undefined;
   }
+  const isLarge = file.kind === 'file' && file.sizeBytes >= thresholds.fileScanBytes;
   return readOrReport(findings, path, () => {
+    const isSound = isLarge && isAcceptedByScan(path);
     const database = openReader(path);
+    if (isSound) return database;
     try {
       // Unlike quick_check, integrity_check also compares the table with its key index.
       const results = database.prepare<[], string>('PRAGMA integrity_check').pluck().all();
@@ -200,6 +207,16 @@ async function openDatabase(disk: Disk, path: string, findings: FindingList): Pr
       throw error;
     }
   });
+}
+
+/** If the scan can't read the file, SQLite says why. */
+function isAcceptedByScan(path: string): boolean {
+  try {
+    return scanFile(path, { comparesIndexes: true });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
+    return false;
+  }
 }
 
 function readOrReport<Result>(findings: FindingList, path: string, read: () => Result): Result | undefined {
@@ -304,13 +321,15 @@ interface FoundParts {
   readonly applied: AppliedState | undefined;
   readonly log: LogVerification;
   readonly findings: FindingList;
+  /** The comparison adds the keys of the large collections. */
+  readonly rootKeys: string[];
 }
 
 async function compareTable(
   options: VerificationOptions,
   found: FoundParts,
 ): Promise<TableVerification | undefined> {
-  const { databasePath, database, applied, log, findings } = found;
+  const { databasePath, database, applied, log, findings, rootKeys } = found;
   // Skip the comparison of rows if the database is unreadable or the log is damaged. Missing log records
   // would make correct rows look wrong.
   if (
@@ -331,6 +350,7 @@ async function compareTable(
       operationCount: log.operationCount,
       findings,
       comparesValues: options.comparesValues ?? true,
+      onRoot: (key) => rootKeys.push(key),
       ...(options.operationsPerPassMax === undefined
         ? {}
         : { operationsPerPassMax: options.operationsPerPassMax }),
@@ -340,15 +360,4 @@ async function compareTable(
     findings.add(unreadableDatabase(error, databasePath));
     return undefined;
   }
-}
-
-function findDamagedCollections(database: Database): DamagedCollections | undefined {
-  const search = new DamageSearch();
-  const rows = database.prepare<[number, Buffer], [string, Buffer]>(
-    'SELECT key, CAST(value AS BLOB) FROM kv WHERE substr(CAST(value AS BLOB), 1, ?) = ? ORDER BY key',
-  );
-  for (const [key, value] of rows.raw().iterate(COLLECTION_MARK.length, Buffer.from(COLLECTION_MARK))) {
-    search.add(key, value);
-  }
-  return search.finish();
 }

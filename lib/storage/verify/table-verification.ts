@@ -15,11 +15,13 @@ import { unreachable } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
 import { VALUE_FIELD } from '../sqlite/row-columns.ts';
+import { hasIndex } from '../../protocol/page-walk.ts';
 import { decodeOperations } from '../../protocol/operation-codec.ts';
 import { type KeyedRow, formatDeadline } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
 import { SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
+import { IS_COLLECTION } from './damaged-collections.ts';
 import type { FindingList } from './finding.ts';
 import type { PutOperation, RenewOperation } from '../../protocol/operation.ts';
 
@@ -54,6 +56,8 @@ export interface TableVerificationOptions {
    * old and new rows, but does not corrupt values. The LSNs alone reveal such a mix.
    */
   readonly comparesValues: boolean;
+  /** Is called for each row that names pages, if values are compared. */
+  readonly onRoot?: (key: string) => void;
   readonly operationsPerPassMax?: number;
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
@@ -82,7 +86,7 @@ interface LastWrite {
 
 interface Row extends Omit<KeyedRow, 'value'> {
   /**
-   * The row's value. Null if values are not compared, or if the row was last written before the log starts.
+   * The row's value. Null if values are not compared, or if the row is older than the log and no collection.
    */
   readonly value: Value | null;
 }
@@ -165,17 +169,21 @@ async function readLastWrites(
 }
 
 function compareRows(
-  { database, startLsn, appliedLsn, findings, comparesValues }: TableVerificationOptions,
+  { database, startLsn, appliedLsn, findings, comparesValues, onRoot }: TableVerificationOptions,
   isInPass: (key: string) => boolean,
   lastWrites: Map<string, LastWrite>,
   counts: { -readonly [Name in keyof TableVerification]: TableVerification[Name] },
 ): void {
-  const rows = database.prepare<[number], Row>(
-    `SELECT key, lsn, expires_at_ms AS expiresAtMs, CASE WHEN lsn > ? THEN ${VALUE_FIELD} END AS value FROM kv`,
+  const value = comparesValues
+    ? `CASE WHEN lsn > ${startLsn} OR ${IS_COLLECTION} THEN ${VALUE_FIELD} END`
+    : 'NULL';
+  const rows = database.prepare<[], Row>(
+    `SELECT key, lsn, expires_at_ms AS expiresAtMs, ${value} AS value FROM kv NOT INDEXED`,
   );
-  for (const row of rows.iterate(comparesValues ? startLsn : Number.MAX_SAFE_INTEGER)) {
+  for (const row of rows.iterate()) {
     if (!isInPass(row.key)) continue;
     counts.rowCount += 1;
+    if (hasIndex(row.value ?? undefined)) onRoot?.(row.key);
     const last = lastWrites.get(row.key);
     lastWrites.delete(row.key);
     const message = last === undefined ? whyUnwritten(row, startLsn, appliedLsn) : whyNotLast(row, last);
