@@ -51,7 +51,16 @@ export function memoryOf(pid: number): MemoryFigures {
  * Returns the bytes that the process, and its children that have ended, have caused to be written to disk.
  */
 export function diskBytesWritten(pid: number): number {
-  const bytes = /^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1];
-  if (bytes === undefined) throw new Error(`/proc/${pid}/io has no write_bytes`);
+  return ioFigureOf(pid, 'write_bytes');
+}
+
+/** Works like `diskBytesWritten`. Reads from the page cache don't count. */
+export function diskBytesRead(pid: number): number {
+  return ioFigureOf(pid, 'read_bytes');
+}
+
+function ioFigureOf(pid: number, name: string): number {
+  const bytes = new RegExp(`^${name}: (\\d+)$`, 'm').exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1];
+  if (bytes === undefined) throw new Error(`/proc/${pid}/io has no ${name}`);
   return Number(bytes);
 }

@@ -10,19 +10,21 @@ const PAUSE_MS = 20;
 export interface ProbeFigures {
   /** The longest time for a SET and the GET after it. */
   readonly longestMs: number;
+  readonly p99Ms: number;
   readonly errors: readonly string[];
 }
 
-export async function probeUntil(redis: Redis, signal: AbortSignal): Promise<ProbeFigures> {
-  let longestMs = 0;
+export async function probeUntil(redis: Redis, signal: AbortSignal, key = 'probe'): Promise<ProbeFigures> {
+  const waitsMs: number[] = [];
   const errors: string[] = [];
   while (!signal.aborted) {
     const startMs = performance.now();
-    await writeAndRead(redis, 'probe').catch((error: unknown) => errors.push(messageOf(error)));
-    longestMs = Math.max(longestMs, performance.now() - startMs);
+    await writeAndRead(redis, key).catch((error: unknown) => errors.push(messageOf(error)));
+    waitsMs.push(performance.now() - startMs);
     await wait(PAUSE_MS);
   }
-  return { longestMs, errors };
+  waitsMs.sort((one, other) => other - one);
+  return { longestMs: waitsMs[0] ?? 0, p99Ms: waitsMs[Math.floor(waitsMs.length / 100)] ?? 0, errors };
 }
 
 export async function writeAndRead(redis: Redis, key: string): Promise<void> {

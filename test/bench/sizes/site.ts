@@ -78,6 +78,11 @@ export class Site {
     return this.#processes.get(machine)!;
   }
 
+  /** Returns undefined if the site's memory is not limited. */
+  limitCache(name: NodeName, cacheBytes: number): Disposable | undefined {
+    return this.#groups.get(name)?.limitCache(cacheBytes);
+  }
+
   /** Returns what all processes have written to disk. Linux adds the bytes of an ended one to its parent's. */
   bytesWritten(): number {
     const running = [...this.#processes.values()].filter(({ isRunning }) => isRunning);
@@ -109,8 +114,8 @@ export class Site {
   }
 
   /** Runs `shiplog` with `--json`, and returns what it prints. */
-  async run<Result>(args: readonly string[]): Promise<Result> {
-    const command = this.start('spare', [LAUNCHER, ...args, '--json']);
+  async run<Result>(args: readonly string[], machine: Machine = 'spare'): Promise<Result> {
+    const command = this.start(machine, [LAUNCHER, ...args, '--json']);
     if ((await command.exited) !== 0) {
       throw new Error(`shiplog ${args[0]} ended with ${command.ending}: ${command.output}`);
     }

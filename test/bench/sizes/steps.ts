@@ -10,6 +10,7 @@ import { NODE_NAMES } from '../deployed/pair-folder.ts';
 import { importAll } from '../rows/import-lines.ts';
 import { lsnOf } from '../rows/node-status.ts';
 import { until, untilReady } from '../rows/rig.ts';
+import { archiveSnapshot, exportTable, verifyReplica } from './full-reads.ts';
 import { PROBE_DATABASE, writeAndRead } from './probe.ts';
 import { FLUSHED_DATABASE, type SessionFolder, foldersOf, sessionLines, tableLines } from './sessions.ts';
 import { POLL_MS, type Roles, type Site, WAIT_MS_MAX } from './site.ts';
@@ -46,6 +47,10 @@ export const STEPS: readonly Step[] = [
   { name: 'clear-prefix', run: clearPrefix },
   { name: 'flushdb', run: flushDatabase },
   { name: 'restore', run: restoreArchive },
+  { name: 'export', run: exportTable },
+  { name: 'verify', run: verifyReplica },
+  // This step empties the archive, whose log `restore` is to replay.
+  { name: 'archive-snapshot', run: archiveSnapshot, plannedFailovers: 1 },
 ];
 
 const FEW_KEYS = 100;
