@@ -24,7 +24,8 @@ import { thresholds } from '../table/thresholds.ts';
 import { findDamagedCollections } from './damaged-collections.ts';
 import { type Finding, FindingList } from './finding.ts';
 import { type AppliedInLog, type LogVerification, verifyLog } from './log-verification.ts';
-import { type TableVerification, verifyTable } from './table-verification.ts';
+import { LoggedWrites } from './logged-writes.ts';
+import { OPERATIONS_PER_PASS_MAX, type TableVerification, verifyTable } from './table-verification.ts';
 
 /** The database and log to verify, as the CURRENT file describes them. */
 export interface VerifiedGeneration {
@@ -100,7 +101,7 @@ export async function verifyGeneration(
   options: VerificationOptions,
   generation: VerifiedGeneration,
 ): Promise<DirectoryVerification> {
-  const { disk } = options;
+  const { disk, comparesValues = true, operationsPerPassMax = OPERATIONS_PER_PASS_MAX } = options;
   const findings = new FindingList();
   const leftBehind = await filesOfReader(disk, generation.databasePath);
   const fileLsn = generation.isCopy ? await lsnBeforeSqliteWal(disk, generation.databasePath) : undefined;
@@ -110,12 +111,18 @@ export async function verifyGeneration(
       database === undefined
         ? undefined
         : readOrReport(findings, generation.databasePath, () => readAppliedState(database));
+    // One reading of the log also serves the comparison, unless its keys are too many for one pass.
+    let writes = applied && new LoggedWrites({ appliedLsn: applied.lsn, comparesValues });
     const log = await verifyLog({
       disk,
       directory: generation.walDirectory,
       clusterId: generation.clusterId,
       base: generation.base,
       ...(applied === undefined ? {} : { applied }),
+      onFrame: (frame) => {
+        writes?.add(frame);
+        if ((writes?.keyCount ?? 0) > operationsPerPassMax) writes = undefined;
+      },
       onProgress: (doneBytes, totalBytes) => options.onProgress?.('log', doneBytes, totalBytes),
     });
     if (log.endState.state === 'damaged') {
@@ -125,14 +132,18 @@ export async function verifyGeneration(
     }
     if (applied !== undefined) checkApplied(applied, generation, log, findings);
     const rootKeys: string[] = [];
-    const table = await compareTable(options, {
-      rootKeys,
-      databasePath: generation.databasePath,
-      database,
-      applied,
-      log,
-      findings,
-    });
+    const table = await compareTable(
+      { ...options, comparesValues, operationsPerPassMax },
+      {
+        writes,
+        rootKeys,
+        databasePath: generation.databasePath,
+        database,
+        applied,
+        log,
+        findings,
+      },
+    );
     if (findings.count === 0 && fileLsn !== undefined) checkFileLsn(fileLsn, log, findings);
     return {
       isSound: findings.count === 0,
@@ -321,15 +332,17 @@ interface FoundParts {
   readonly applied: AppliedState | undefined;
   readonly log: LogVerification;
   readonly findings: FindingList;
+  readonly writes: LoggedWrites | undefined;
   /** The comparison adds the keys of the large collections. */
   readonly rootKeys: string[];
 }
 
 async function compareTable(
-  options: VerificationOptions,
+  options: VerificationOptions &
+    Required<Pick<VerificationOptions, 'comparesValues' | 'operationsPerPassMax'>>,
   found: FoundParts,
 ): Promise<TableVerification | undefined> {
-  const { databasePath, database, applied, log, findings, rootKeys } = found;
+  const { databasePath, database, applied, log, findings, writes, rootKeys } = found;
   // Skip the comparison of rows if the database is unreadable or the log is damaged. Missing log records
   // would make correct rows look wrong.
   if (
@@ -349,11 +362,10 @@ async function compareTable(
       appliedLsn: applied.lsn,
       operationCount: log.operationCount,
       findings,
-      comparesValues: options.comparesValues ?? true,
+      comparesValues: options.comparesValues,
+      writes,
       onRoot: (key) => rootKeys.push(key),
-      ...(options.operationsPerPassMax === undefined
-        ? {}
-        : { operationsPerPassMax: options.operationsPerPassMax }),
+      operationsPerPassMax: options.operationsPerPassMax,
       onProgress: (doneBytes, totalBytes) => options.onProgress?.('table', doneBytes, totalBytes),
     });
   } catch (error) {

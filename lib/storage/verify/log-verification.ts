@@ -36,6 +36,8 @@ export interface LogVerificationOptions {
    * database.
    */
   readonly applied?: LogPoint & { readonly history: EpochHistory };
+  /** Sees each valid frame. */
+  readonly onFrame?: (frame: FrameRecord) => void;
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
@@ -236,6 +238,7 @@ class LogVerifier {
         this.#damage({ path: segment.path, offset: record.offset, reason });
         return { state: 'whole', lastMark };
       }
+      this.#options.onFrame?.(record);
       onProgress?.(this.#doneBytes + record.endOffset, this.#totalBytes);
     }
     const isPreparedSpace = isLast && reader.badReason !== undefined && (await reader.hasOnlyZerosLeft());

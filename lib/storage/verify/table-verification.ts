@@ -6,35 +6,24 @@
  * - If the last write is a delete, the row must not exist.
  * - If the log has no write of the key, the row must be older than the log. Its value cannot be checked.
  *
- * To limit memory use, a long log is verified in several passes. A hash of each key decides which pass checks
- * that key.
+ * To limit memory use, a log with very many keys is verified in several passes, each of which reads the log and the
+ * table. A hash of each key decides which pass checks that key.
  */
-import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { unreachable } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
 import { VALUE_FIELD } from '../sqlite/row-columns.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
-import { decodeOperations } from '../../protocol/operation-codec.ts';
 import { type KeyedRow, formatDeadline } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
 import { SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
 import { IS_COLLECTION } from './damaged-collections.ts';
 import type { FindingList } from './finding.ts';
-import type { PutOperation, RenewOperation } from '../../protocol/operation.ts';
+import { type LastWrite, LoggedWrites, hashOf } from './logged-writes.ts';
 
-/**
- * A long log is verified in several passes, each for about this many operations. A pass needs about 300 MiB
- * of memory if all its keys are distinct.
- */
-const OPERATIONS_PER_PASS_MAX = 1_000_000;
-/**
- * Values are compared by the first six bytes of their SHA-256. Six bytes fit into a JavaScript number, and
- * rarely collide.
- */
-const VALUE_HASH_BYTES = 6;
+/** A pass covers about this many operations. It needs about 300 MiB of memory if all their keys are distinct. */
+export const OPERATIONS_PER_PASS_MAX = 2_000_000;
 
 export interface TableVerificationOptions {
   readonly disk: Disk;
@@ -48,6 +37,8 @@ export interface TableVerificationOptions {
   readonly appliedLsn: number;
   /** The number of operations in the log, which is an upper bound for the number of keys. */
   readonly operationCount: number;
+  /** The writes of all keys, if the caller has gathered them. The log is then not read again. */
+  readonly writes: LoggedWrites | undefined;
   readonly findings: FindingList;
   /**
    * True to compare each row's value with the log. LSNs and expiry times are always compared.
@@ -58,7 +49,7 @@ export interface TableVerificationOptions {
   readonly comparesValues: boolean;
   /** Is called for each row that names pages, if values are compared. */
   readonly onRoot?: (key: string) => void;
-  readonly operationsPerPassMax?: number;
+  readonly operationsPerPassMax: number;
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
@@ -76,14 +67,6 @@ export interface TableVerification {
   readonly deletedCount: number;
 }
 
-interface LastWrite {
-  readonly lsn: number;
-  readonly expiresAtMs: number | null;
-  readonly isDelete: boolean;
-  /** The hash of the written value. It is undefined for a delete, or if values are not compared. */
-  readonly valueHash: number | undefined;
-}
-
 interface Row extends Omit<KeyedRow, 'value'> {
   /**
    * The row's value. Null if values are not compared, or if the row is older than the log and no collection.
@@ -92,16 +75,16 @@ interface Row extends Omit<KeyedRow, 'value'> {
 }
 
 export async function verifyTable(options: TableVerificationOptions): Promise<TableVerification> {
-  const passCount = Math.max(
-    1,
-    Math.ceil(options.operationCount / (options.operationsPerPassMax ?? OPERATIONS_PER_PASS_MAX)),
-  );
+  const { writes, operationCount, operationsPerPassMax } = options;
+  const passCount = writes === undefined ? Math.ceil(operationCount / operationsPerPassMax) : 1;
   const counts = { rowCount: 0, checkedCount: 0, olderCount: 0, deletedCount: 0 };
   for (let pass = 0; pass < passCount; pass += 1) {
     const isInPass = (key: string): boolean => passCount === 1 || crc32(key) % passCount === pass;
-    const lastWrites = await readLastWrites(options, isInPass, (doneBytes, totalBytes) =>
-      options.onProgress?.(pass * totalBytes + doneBytes, passCount * totalBytes),
-    );
+    const lastWrites =
+      writes ??
+      (await readLastWrites(options, isInPass, (doneBytes, totalBytes) =>
+        options.onProgress?.(pass * totalBytes + doneBytes, passCount * totalBytes),
+      ));
     compareRows(options, isInPass, lastWrites, counts);
   }
   return counts;
@@ -111,8 +94,8 @@ async function readLastWrites(
   { disk, segments, appliedLsn, comparesValues }: TableVerificationOptions,
   isInPass: (key: string) => boolean,
   onProgress: (doneBytes: number, totalBytes: number) => void,
-): Promise<Map<string, LastWrite>> {
-  const lastWrites = new Map<string, LastWrite>();
+): Promise<LoggedWrites> {
+  const lastWrites = new LoggedWrites({ appliedLsn, comparesValues, isWanted: isInPass });
   const totalBytes = segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   let doneBytes = 0;
   for (const segment of segments) {
@@ -123,41 +106,7 @@ async function readLastWrites(
       for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
         if (record.type === 'mark') continue;
         if (record.header.firstLsn > appliedLsn) break;
-        for (const [index, operation] of decodeOperations(
-          record.payload,
-          record.header.operationCount,
-        ).entries()) {
-          const lsn = record.header.firstLsn + index;
-          switch (operation.kind) {
-            case 'put':
-            case 'renew':
-              if (isInPass(operation.key)) {
-                lastWrites.set(operation.key, {
-                  lsn,
-                  expiresAtMs: operation.expiresAtMs ?? null,
-                  isDelete: false,
-                  valueHash: comparesValues ? hashOfWritten(operation) : undefined,
-                });
-              }
-              break;
-            case 'delete':
-              if (isInPass(operation.key)) {
-                lastWrites.set(operation.key, {
-                  lsn,
-                  expiresAtMs: null,
-                  isDelete: true,
-                  valueHash: undefined,
-                });
-              }
-              break;
-            case 'answer':
-            case 'epoch-begin':
-            case 'epoch-end':
-              break;
-            default:
-              unreachable(operation);
-          }
-        }
+        lastWrites.add(record);
         onProgress(doneBytes + record.endOffset, totalBytes);
       }
     } finally {
@@ -171,7 +120,7 @@ async function readLastWrites(
 function compareRows(
   { database, startLsn, appliedLsn, findings, comparesValues, onRoot }: TableVerificationOptions,
   isInPass: (key: string) => boolean,
-  lastWrites: Map<string, LastWrite>,
+  lastWrites: LoggedWrites,
   counts: { -readonly [Name in keyof TableVerification]: TableVerification[Name] },
 ): void {
   const value = comparesValues
@@ -184,15 +133,14 @@ function compareRows(
     if (!isInPass(row.key)) continue;
     counts.rowCount += 1;
     if (hasIndex(row.value ?? undefined)) onRoot?.(row.key);
-    const last = lastWrites.get(row.key);
-    lastWrites.delete(row.key);
+    const last = lastWrites.take(row.key);
     const message = last === undefined ? whyUnwritten(row, startLsn, appliedLsn) : whyNotLast(row, last);
     if (message !== undefined) findings.add({ about: 'row', key: row.key, message });
     else if (last === undefined) counts.olderCount += 1;
     else counts.checkedCount += 1;
   }
   // The keys that remain in `lastWrites` have no row in the table.
-  for (const [key, { lsn, isDelete }] of lastWrites) {
+  for (const [key, { lsn, isDelete }] of lastWrites.rest()) {
     if (isDelete) {
       counts.deletedCount += 1;
     } else {
@@ -234,13 +182,4 @@ function whyNotLast(row: Row, last: LastWrite): string | undefined {
 
 function expiryOf({ expiresAtMs }: Pick<LastWrite, 'expiresAtMs'>): string {
   return expiresAtMs === null ? 'never expires' : `expires at ${formatDeadline(expiresAtMs)}`;
-}
-
-function hashOfWritten(operation: PutOperation | RenewOperation): number {
-  if (operation.kind === 'put') return hashOf(operation.value);
-  return Buffer.from(operation.valueHash, 'hex').readUIntBE(0, VALUE_HASH_BYTES);
-}
-
-function hashOf(value: Value): number {
-  return hash('sha256', value, 'buffer').readUIntBE(0, VALUE_HASH_BYTES);
 }
