@@ -379,6 +379,10 @@ paths:
           in: query
           description: Includes the pages of the Redis gateway's large collections, which are hidden otherwise.
           schema: { type: boolean }
+        - name: rows
+          in: query
+          description: Is internal. The Redis gateway's FLUSHDB uses it to list keys in the order of their rows.
+          schema: { type: string }
         - $ref: '#/components/parameters/bytes'
         - $ref: '#/components/parameters/read'
       responses:

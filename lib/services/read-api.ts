@@ -5,6 +5,7 @@ import type { RowContent } from '../protocol/row.ts';
 import type { ValueSummary } from '../protocol/value-summary.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
+import type { StoredKeys, StoredKeysRequest } from '../storage/table/scans.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 import type { ReadKeys } from '../write/fills/unshown-fills.ts';
 
@@ -33,6 +34,12 @@ export interface Reads {
    * wait for SQLite, and SQLite does not catch up. Also `not-ready`.
    */
   listKeys(request: KeyListRequest): Promise<KeyList>;
+
+  /**
+   * Lists keys in the order of this node's rows, in which they are cheapest to delete. It may leave out any key.
+   * @throws ShiplogError with the same codes as `listKeys`.
+   */
+  listStoredKeys(request: StoredKeyListRequest): Promise<StoredKeyList>;
 
   /**
    * Counts the keys in a range, which takes time in proportion to their number.
@@ -86,6 +93,12 @@ export interface ReadResult {
    * The key expires at this time, in ms since 1970. If the field is null or absent, the key never expires.
    */
   readonly expiresAtMs?: number | null;
+}
+
+export type StoredKeyListRequest = KeyRange & Pick<StoredKeysRequest, 'rows' | 'limit'>;
+
+export interface StoredKeyList extends Pick<StoredKeys, 'keys' | 'next'> {
+  readonly position: Position;
 }
 
 /** A copy of all keys at one position. */

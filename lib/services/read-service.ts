@@ -15,7 +15,7 @@ import { servesReads } from '../cluster/role-machine.ts';
 import type { AwaitedPositions } from './awaited-positions.ts';
 import type { EngineSource } from './engine-source.ts';
 import type { TableExports } from './export/table-exports.ts';
-import { type ListingSource, countKeys, listKeys } from './keys/key-listing.ts';
+import { type ListingSource, countKeys, listKeys, listStoredKeys } from './keys/key-listing.ts';
 import type {
   KeyCount,
   KeyList,
@@ -23,6 +23,8 @@ import type {
   ReadResult,
   Reads,
   ShownRange,
+  StoredKeyList,
+  StoredKeyListRequest,
   TableExport,
 } from './read-api.ts';
 import { UsageScans } from './keys/usage-scans.ts';
@@ -85,6 +87,10 @@ export class ReadService implements Reads {
     const { corrections } = engine.timeOfDay;
     if (corrections.length === 0) return list;
     return { ...list, entries: list.entries.map((entry) => withShownDeadline(corrections, entry)) };
+  }
+
+  async listStoredKeys(request: StoredKeyListRequest): Promise<StoredKeyList> {
+    return listStoredKeys(this.#sourceOf(this.#host.readableEngine()), request);
   }
 
   async countKeys(range: ShownRange): Promise<KeyCount> {

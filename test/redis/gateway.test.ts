@@ -93,6 +93,36 @@ describeOnBothPaths('the gateway', (path) => {
     });
   });
 
+  describe('in a FLUSHDB of several pages', () => {
+    const KEY_COUNT = 13_000;
+    const names = Array.from({ length: KEY_COUNT }, (_, index) => `k${String(index).padStart(5, '0')}`);
+
+    beforeEach(async () => {
+      for (let start = 0; start < KEY_COUNT; start += 1_000) {
+        await rig.wire.call('mset', ...names.slice(start, start + 1_000).flatMap((name) => [name, 'v']));
+      }
+      // `GET /usage` waits until SQLite has all rows.
+      await (await fetch(`${node.url}/usage`)).text();
+    });
+
+    async function flushAndListOrders(): Promise<string[]> {
+      expect(await rig.wire.call('flushdb')).to.equal('+OK');
+      expect(await storedKeyCount()).to.equal(0);
+      const listings = rig.link.requests.filter((request) => /^GET \/keys.*limit=4000/.test(request));
+      return listings.map((request) => (request.includes('rows=') ? 'rows' : 'keys'));
+    }
+
+    it('takes the keys in the order of their rows, after the first page', async () => {
+      expect((await flushAndListOrders()).join()).to.match(/^keys(,rows){3,4},keys$/);
+    });
+
+    it('takes them in key order from a node of an older release', async () => {
+      rig.link.answers = (request) =>
+        request.includes('rows=') ? problem(400, 'unknown-parameter') : undefined;
+      expect((await flushAndListOrders()).join()).to.equal('keys,rows,keys,keys,keys');
+    });
+  });
+
   describe('in a SCAN of several pages', () => {
     const KEY_COUNT = 2_500;
 

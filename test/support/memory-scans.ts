@@ -47,6 +47,14 @@ export function scansOf(lsn: number, rows: Rows): Scans {
       );
       return { lsn, keys: found.map(([key]) => key).filter((key) => !isPageKey(key)) };
     },
+    storedKeys: ({ rows: range, limit, ...listed }) => {
+      const keys = keysWithin(rows, { ...listed, pages: 'hidden' })
+        .filter((key) => rowIdOf(key) >= (range?.fromRowId ?? 0))
+        .toSorted((one, other) => rowIdOf(one) - rowIdOf(other));
+      const next =
+        keys.length > limit ? { fromRowId: rowIdOf(keys[limit]!), throughRowId: 2 ** 48 } : undefined;
+      return { lsn, keys: keys.slice(0, limit), next };
+    },
     bucketSlice: ({ lastBucket }) => {
       const due = [...rows].filter(
         ([, row]) => (row.expiresAtMs ?? Infinity) < (lastBucket + 1) * EXPIRY_BUCKET_MS,

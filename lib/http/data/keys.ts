@@ -18,10 +18,19 @@ import { untilEverywhere, untilPrefixShown } from './until-shown.ts';
 import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values', 'types'] as const;
-export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count', 'pages', BYTES_PARAMETER];
+export const KEYS_PARAMETERS = [
+  ...RANGE_PARAMETERS,
+  ...PAGE_PARAMETERS,
+  'count',
+  'pages',
+  'rows',
+  BYTES_PARAMETER,
+];
 
-export async function keys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
+export async function keys(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
+  const { node, largeAnswers } = calls;
   const { reading, query: asked, format } = request.head;
+  if (asked.has('rows')) return storedKeys(request, calls);
   const wanted = pageOf(asked, format);
   const hasBase64 = acceptsBase64(asked);
   const isCount = asked.flag('count');
@@ -64,6 +73,32 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
   // Under a proxy's path, only a relative URL works. Elsewhere, programs may append the link to the host.
   const root = request.head.headers['x-forwarded-prefix'] === undefined ? '/' : '';
   return withHeader(listed, 'Link', `<${root}${nextTarget(asked, next)}>; rel="next"`);
+}
+
+/**
+ * Answers the gateway's FLUSHDB with some keys in the order of their rows. `rows` is `all` at first, and then the
+ * `next` of the previous answer.
+ */
+async function storedKeys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
+  const { reading, query: asked } = request.head;
+  const range = asked.keyTexts(RANGE_PARAMETERS);
+  const cursor = asked.matching(
+    'rows',
+    /^(?:all|\d{1,15}-\d{1,15})$/,
+    'all, or the next of the previous answer',
+  )!;
+  const [fromRowId, throughRowId] = cursor.split('-').map(Number) as [number, number];
+  const rows = cursor === 'all' ? undefined : { fromRowId, throughRowId };
+  const limit = limitOf(asked.get('limit'));
+  await untilPrefixShown(request, node, range.prefix ?? '', reading);
+  const { position, keys: found, next } = await node.reads.listStoredKeys({ ...range, rows, limit });
+  await untilEverywhere(request, node, position.lsn, '');
+  const document = {
+    position: formatPosition(position),
+    keys: found.map((key) => ({ key })),
+    ...(next && { next: `${next.fromRowId}-${next.throughRowId}` }),
+  };
+  return documentAnswer('json', position, `${JSON.stringify(document)}\n`, largeAnswers);
 }
 
 function documentOf(

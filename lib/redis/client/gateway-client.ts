@@ -21,6 +21,7 @@ import {
   getManyBytes,
   getVersions,
   keysWrittenBy,
+  queryOf,
   set,
 } from '../../client/calls/calls.ts';
 import {
@@ -68,6 +69,11 @@ export interface BatchTerms {
   readonly anyKeyUnder?: string | undefined;
 }
 
+export interface ListedKeys {
+  readonly keys: readonly { readonly key: string }[];
+  readonly next?: string | undefined;
+}
+
 export class GatewayClient extends Client {
   constructor(urls: readonly string[], options: ConnectOptions) {
     super(new Nodes(urls, options, { seesFills: true }));
@@ -106,6 +112,29 @@ export class GatewayClient extends Client {
         options,
       ),
     );
+  }
+
+  /**
+   * Lists some keys in the order in which they are cheapest to delete. A node of an older release lists none.
+   * @param rows is the `next` of the previous page.
+   */
+  async pageInRowOrder(
+    {
+      prefix,
+      limit,
+      rows = 'all',
+    }: { readonly prefix: string; readonly limit: number; readonly rows: string | undefined },
+    options: CallOptions,
+  ): Promise<ListedKeys> {
+    try {
+      return await this.session.run(
+        document<ListedKeys>(`/keys${queryOf({ prefix, limit, rows })}`),
+        options,
+      );
+    } catch (error) {
+      if (isShiplogError(error, 'unknown-parameter')) return { keys: [] };
+      throw error;
+    }
   }
 
   /** Returns whether the nodes' release has the route of `runRedis`. The primary may still decline each request. */

@@ -5,7 +5,14 @@ import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { ListedRange } from '../../storage/table/scans.ts';
 import type { Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { KeyCount, KeyList, KeyListRequest, ShownRange } from '../read-api.ts';
+import type {
+  KeyCount,
+  KeyList,
+  KeyListRequest,
+  ShownRange,
+  StoredKeyList,
+  StoredKeyListRequest,
+} from '../read-api.ts';
 import { KeyOverlay, type OverlayRequest } from './key-overlay.ts';
 
 /** What a scan of SQLite alone reads from. */
@@ -57,6 +64,22 @@ export async function countKeys(source: ListingSource, request: ShownRange): Pro
     }),
   );
   return { position: engine.history.positionOf(lsn), count };
+}
+
+/** Leaves out the keys whose writes SQLite lacks. It waits for SQLite like other listings, which paces a bulk delete. */
+export async function listStoredKeys(
+  source: ListingSource,
+  request: StoredKeyListRequest,
+): Promise<StoredKeyList> {
+  const { engine } = source;
+  const { rows, limit } = request;
+  const { lsn, keys, next } = await scanVisible(
+    source,
+    { bounds: boundsOf(request), pages: 'hidden', detail: 'key' },
+    (range) => engine.store.scan('storedKeys', { ...range, rows, limit }),
+    (stored, overlay) => ({ ...stored, lsn: overlay.lsn }),
+  );
+  return { position: engine.history.positionOf(lsn), keys, next };
 }
 
 /** Returns the result at exactly one LSN, which is at least the one that reads see at the time of the call. */

@@ -1,10 +1,21 @@
-/** The two queries of table/row-order.ts. */
+/** The queries that list keys in the order of their rows. table/row-order.ts gives the reason. */
 import type { Database } from 'better-sqlite3';
 import { isPageKey } from '../../protocol/pages.ts';
-import type { KeysOfRows, KeysOfRowsRequest, RowIds, RowIdsRequest } from '../table/scans.ts';
+import type {
+  KeysOfRows,
+  KeysOfRowsRequest,
+  RowIds,
+  RowIdsRequest,
+  StoredKeys,
+  StoredKeysRequest,
+} from '../table/scans.ts';
+import { WITHIN_BOUNDS } from './key-pages.ts';
+import { rangeWorthReading } from './row-usage-scan.ts';
 import { readAppliedState } from './schema.ts';
 
-const IN_BOUNDS = 'FROM kv WHERE key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
+const IN_BOUNDS = `FROM kv WHERE ${WITHIN_BOUNDS}`;
+/** `readStoredKeys` looks at this many rows at most. */
+const SLICE_ROWS_MAX = 32_768;
 
 /** Reads only the index of keys. */
 export function readRowIds(database: Database, { bounds: { low, high }, countMax }: RowIdsRequest): RowIds {
@@ -34,5 +45,34 @@ export function readKeysOfRows(
       .pluck()
       .all(JSON.stringify(rowIds), throughLsn, nowMs ?? null);
     return { lsn: readAppliedState(database).lsn, keys: keys.filter((key) => !isPageKey(key)) };
+  })();
+}
+
+export function readStoredKeys(database: Database, request: StoredKeysRequest): StoredKeys {
+  const { bounds, nowMs, exceptKeys, limit } = request;
+  return database.transaction(() => {
+    const { lsn } = readAppliedState(database);
+    const rows = request.rows ?? rangeWorthReading(database, request);
+    if (rows === undefined) return { lsn, keys: [], next: undefined };
+    const lastOfSlice = database
+      .prepare<[number], number>(
+        `SELECT rowid FROM kv WHERE rowid >= ? ORDER BY rowid LIMIT 1 OFFSET ${SLICE_ROWS_MAX - 1}`,
+      )
+      .pluck()
+      .get(rows.fromRowId);
+    const throughRowId = Math.min(lastOfSlice ?? Infinity, rows.throughRowId);
+    const found = database
+      .prepare<unknown[], [key: string, rowId: number]>(
+        `SELECT key, rowid FROM kv NOT INDEXED WHERE rowid BETWEEN ? AND ? AND ${WITHIN_BOUNDS}
+        AND (expires_at_ms <= ?) IS NOT TRUE ORDER BY rowid LIMIT ?`,
+      )
+      .raw()
+      .all(rows.fromRowId, throughRowId, bounds.low, bounds.high, nowMs ?? null, limit);
+    const lastRowId = found[limit - 1]?.[1] ?? throughRowId;
+    return {
+      lsn,
+      keys: found.map(([key]) => key).filter((key) => !isPageKey(key) && exceptKeys?.has(key) !== true),
+      next: lastRowId < rows.throughRowId ? { ...rows, fromRowId: lastRowId + 1 } : undefined,
+    };
   })();
 }

@@ -54,7 +54,11 @@ export function readRowUsageSlice(database: Database, request: RowUsageRequest):
   return { folders, direct, largestKeys, pageBytes, rootBytes, next };
 }
 
-function rangeWorthReading(database: Database, { bounds }: RowUsageRequest): RowRange | undefined {
+/** Returns all rows, or undefined if too few of them are within the bounds. */
+export function rangeWorthReading(
+  database: Database,
+  { bounds }: Pick<RowUsageRequest, 'bounds'>,
+): RowRange | undefined {
   const range = database
     .prepare<[], RowRange>(
       'SELECT (SELECT min(rowid) FROM kv) AS fromRowId, (SELECT max(rowid) FROM kv) AS throughRowId',

@@ -5,7 +5,7 @@ import { readEvictionSlice } from './eviction-scan.ts';
 import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { type SentKeyPage, countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { receivedRow } from './row-columns.ts';
-import { readKeysOfRows, readRowIds } from './row-order-reads.ts';
+import { readKeysOfRows, readRowIds, readStoredKeys } from './row-order-reads.ts';
 import { readRowUsageSlice } from './row-usage-scan.ts';
 
 type SentResult<Name extends ScanName> = Name extends 'keyPage' ? SentKeyPage : ScanResult<Name>;
@@ -21,6 +21,7 @@ const SCANS: {
   evictionSlice: readEvictionSlice,
   rowIds: readRowIds,
   keysOfRows: readKeysOfRows,
+  storedKeys: readStoredKeys,
   bucketSlice: readBucketSlice,
   dueRows: readDueRows,
 };

@@ -6,7 +6,7 @@ import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { ValueSummary } from '../../protocol/value-summary.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { EvictionSlice, EvictionSliceRequest } from './eviction-slice.ts';
-import type { RowUsageRequest, RowUsageSlice } from './row-usage.ts';
+import type { RowRange, RowUsageRequest, RowUsageSlice } from './row-usage.ts';
 import type { UsageSlice, UsageSliceRequest } from './usage-slice.ts';
 
 export interface Scans {
@@ -24,6 +24,8 @@ export interface Scans {
   rowIds(request: RowIdsRequest): RowIds;
   /** A key outside the range may have taken one of these row ids since. Its LSN is above `throughLsn`. */
   keysOfRows(request: KeysOfRowsRequest): KeysOfRows;
+  /** Lists the keys of a range among the next rows, without pages. It lists none if key order is faster. */
+  storedKeys(request: StoredKeysRequest): StoredKeys;
   /** Reads the next entries of one bucket. The table must have the index of expiry buckets. */
   bucketSlice(request: BucketSliceRequest): BucketSlice;
   /** Returns those of the rows that still exist, and expire at or before `untilMs`. The earliest comes first. */
@@ -112,6 +114,16 @@ export interface KeysOfRowsRequest {
 export interface KeysOfRows {
   readonly lsn: number;
   readonly keys: readonly string[];
+}
+
+export interface StoredKeysRequest extends Pick<KeyPageRequest, 'bounds' | 'nowMs' | 'exceptKeys' | 'limit'> {
+  /** Undefined at the beginning. */
+  readonly rows: RowRange | undefined;
+}
+
+export interface StoredKeys extends KeysOfRows {
+  /** The rows that are left, if any. */
+  readonly next: RowRange | undefined;
 }
 
 /** A place in the index of expiry buckets. */

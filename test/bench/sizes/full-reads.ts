@@ -30,7 +30,8 @@ export async function exportTable(context: StepContext): Promise<void> {
   const args = ['export', file, '--url', site.client(primary).url, ...site.accessFlags()];
   const run = async (): Promise<void> => {
     const exported = await site.run<{ keys: number }>(args);
-    if (!(exported.keys >= foldersOf(keys).rest.count)) throw new Error(`exported only ${exported.keys} keys`);
+    if (!(exported.keys >= foldersOf(keys).rest.count))
+      throw new Error(`exported only ${exported.keys} keys`);
   };
   try {
     await measure(context, { label: 'export', node: primary, pid: site.process(primary).pid, run });
@@ -55,12 +56,22 @@ export async function archiveSnapshot(context: StepContext): Promise<void> {
     for (const path of globSync(`${site.folder}/archive/*`)) await rm(path, { recursive: true });
     await writeAndRead(await site.connectRedis(PROBE_DATABASE), 'after-failover');
   };
-  const isStored = (): Promise<boolean> => Promise.resolve(globSync(`${site.folder}/archive/**/manifest`).length > 0);
+  const isStored = (): Promise<boolean> =>
+    Promise.resolve(globSync(`${site.folder}/archive/**/manifest`).length > 0);
   const run = (): Promise<void> => until(isStored, POLL_MS, 'the archive has no snapshot', WAIT_MS_MAX);
-  await measure(context, { label: "the archive's snapshot", node: replica, pid: site.process(replica).pid, trigger, run });
+  await measure(context, {
+    label: "the archive's snapshot",
+    node: replica,
+    pid: site.process(replica).pid,
+    trigger,
+    run,
+  });
 }
 
-async function measure({ site, time, report }: StepContext, { label, node, pid, trigger, run }: Task): Promise<void> {
+async function measure(
+  { site, time, report }: StepContext,
+  { label, node, pid, trigger, run }: Task,
+): Promise<void> {
   const tableBytes = bytesOf(`${site.folder}/${node}/data/*/store.sqlite`);
   using limit = site.limitCache(node, CACHED_SHARE * tableBytes);
   const bytesBefore = diskBytesRead(pid);
@@ -69,10 +80,16 @@ async function measure({ site, time, report }: StepContext, { label, node, pid, 
   const probe = probeUntil(await site.connectRedis(PROBE_DATABASE), end.signal, 'task-probe');
   await time(label, run).finally(() => end.abort());
   const { p99Ms, longestMs } = await probe;
-  report(`${label}: a client's wait`, `${whole(p99Ms)} ms at the 99th percentile, ${whole(longestMs)} ms at most`);
+  report(
+    `${label}: a client's wait`,
+    `${whole(p99Ms)} ms at the 99th percentile, ${whole(longestMs)} ms at most`,
+  );
   if (limit === undefined) return;
   const readCount = (diskBytesRead(pid) - bytesBefore) / tableBytes;
-  report(`${label}: read from the disk`, `${readCount.toFixed(2)} times the table of ${readableBytes(tableBytes)}`);
+  report(
+    `${label}: read from the disk`,
+    `${readCount.toFixed(2)} times the table of ${readableBytes(tableBytes)}`,
+  );
   if (readCount > TABLE_READS_MAX) throw new Error(`read more than ${TABLE_READS_MAX} times the table`);
 }
 

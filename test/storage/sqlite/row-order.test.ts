@@ -5,6 +5,7 @@ import { boundsOf } from '../../../lib/protocol/key-range.ts';
 import { PAGE_ID_LENGTH, PAGE_MARK } from '../../../lib/protocol/pages.ts';
 import { readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
 import { keysInRowOrder } from '../../../lib/storage/table/row-order.ts';
+import type { RowRange } from '../../../lib/storage/table/row-usage.ts';
 import type { Scanner } from '../../../lib/storage/table/scans.ts';
 import { allowPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
 import { scannerOf } from './scanner-of.ts';
@@ -28,6 +29,35 @@ function newTable(): {
 }
 
 describe('listing keys in row order', () => {
+  it('goes on from slice to slice, and lists only a range with many of the rows', async () => {
+    const { database, reads, insert } = newTable();
+    const keys = Array.from(
+      { length: 70_000 },
+      (_, index) => `${index % 7 < 5 ? 'a' : 'b'}/${(index * 7_919) % 70_001}`,
+    );
+    database.transaction(() => keys.forEach((key) => insert.run(key, 1, null)))();
+    insert.run('b/expired', 1, NOW_MS);
+    insert.run(`b/root${PAGE_MARK}${'0'.repeat(PAGE_ID_LENGTH)}`, 1, null);
+    const list = async (prefix: string, limit: number): Promise<string[]> => {
+      const listed: string[] = [];
+      let rows: RowRange | undefined;
+      do {
+        const slice = await reads.scan('storedKeys', {
+          bounds: boundsOf({ prefix }),
+          nowMs: NOW_MS,
+          rows,
+          limit,
+        });
+        listed.push(...slice.keys);
+        rows = slice.next;
+      } while (rows !== undefined);
+      return listed;
+    };
+    const expected = keys.filter((key) => key.startsWith('b/'));
+    for (const limit of [999, 10_000]) expect(await list('b/', limit)).to.deep.equal(expected);
+    expect(await list('b/123', 999)).to.deep.equal([]);
+  });
+
   it('gives the same keys as a listing in key order', async () => {
     const name = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'é'), minLength: 1, maxLength: 4 });
     const key = fc.oneof(

@@ -1,6 +1,7 @@
 /** Runs commands that may touch too many keys for one request, such as DEL or FLUSHDB, in several steps. */
 import { LIMITS } from '../../../base/limits.ts';
-import { isShiplogError } from '../../../client/index.ts';
+import { type CallOptions, isShiplogError } from '../../../client/index.ts';
+import type { GatewayClient, ListedKeys } from '../../client/gateway-client.ts';
 import { brokenOff } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
@@ -99,26 +100,48 @@ function ownKeysOf({ context, databaseIndex }: Session, index: number): Selectio
  * Deletes the keys page by page. A range delete can't be cancelled, so after a timeout it could remove the
  * client's later writes.
  */
-async function deleteUnder(
-  { context: { cluster }, caller }: Session,
-  selections: readonly Selection[],
-): Promise<void> {
+async function deleteUnder(session: Session, selections: readonly Selection[]): Promise<void> {
+  const { context, caller } = session;
   let hasDeleted = false;
   try {
     for (const { prefix, spares } of selections) {
-      let after: string | undefined;
-      do {
-        const range = { prefix, after, limit: FLUSH_PAGE_KEYS };
-        const { keys, next } = await caller.call('read', (options) =>
-          cluster.read((client) => client.page({ ...range, ...options })),
-        );
+      for await (const keys of pagesUnder(session, prefix)) {
         const deletes = keys.filter(({ key }) => spares?.(key) !== true).map(({ key }) => ({ del: key }));
-        if (deletes.length > 0) await caller.call('write', (options) => cluster.write(deletes, options));
+        if (deletes.length > 0)
+          await caller.call('write', (options) => context.cluster.write(deletes, options));
         hasDeleted ||= deletes.length > 0;
-        after = next;
-      } while (after !== undefined);
+      }
     }
   } catch (error) {
     throw hasDeleted ? brokenOff(error) : error;
+  }
+}
+
+/**
+ * Keys are cheapest to delete in the order of their rows. That order differs between nodes, and its listing may leave
+ * keys out, so the listing in key order follows it. That one also comes first, for a database of a single page.
+ */
+async function* pagesUnder(
+  { context: { cluster }, caller }: Session,
+  prefix: string,
+): AsyncGenerator<ListedKeys['keys'], void> {
+  const range = { prefix, limit: FLUSH_PAGE_KEYS };
+  const read = (
+    list: (client: GatewayClient, options: CallOptions) => Promise<ListedKeys>,
+  ): Promise<ListedKeys> => caller.call('read', (options) => cluster.read((client) => list(client, options)));
+  const pageAfter = (after?: string): Promise<ListedKeys> =>
+    read((client, options) => client.page({ ...range, after, ...options }));
+  let page = await pageAfter();
+  yield page.keys;
+  if (page.next === undefined) return;
+  let rows: string | undefined;
+  do {
+    const stored = await read((client, options) => client.pageInRowOrder({ ...range, rows }, options));
+    yield stored.keys;
+    rows = stored.next;
+  } while (rows !== undefined);
+  while (page.next !== undefined) {
+    page = await pageAfter(page.next);
+    yield page.keys;
   }
 }
