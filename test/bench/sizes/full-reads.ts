@@ -45,7 +45,9 @@ export async function verifyReplica(context: StepContext): Promise<void> {
   await site.process(replica).stop();
   report('verify: size of the log', readableBytes(bytesOf(`${site.folder}/${replica}/data/*/wal/*`)));
   const run = (): Promise<unknown> => site.run(['verify', `${site.folder}/${replica}/data`], replica);
-  await measure(context, { label: 'verify', node: replica, pid: process.pid, run });
+  await measure(context, { label: 'verify', node: replica, pid: process.pid, run }).finally(() =>
+    site.recover(),
+  );
 }
 
 /** A new primary that finds the archive empty takes a snapshot at once. */
@@ -65,7 +67,7 @@ export async function archiveSnapshot(context: StepContext): Promise<void> {
     pid: site.process(replica).pid,
     trigger,
     run,
-  });
+  }).finally(() => site.recover());
 }
 
 async function measure(

@@ -48,9 +48,9 @@ export const STEPS: readonly Step[] = [
   { name: 'flushdb', run: flushDatabase },
   { name: 'restore', run: restoreArchive },
   { name: 'export', run: exportTable },
-  { name: 'verify', run: verifyReplica },
   // This step empties the archive, whose log `restore` is to replay.
   { name: 'archive-snapshot', run: archiveSnapshot, plannedFailovers: 1 },
+  { name: 'verify', run: verifyReplica },
 ];
 
 const FEW_KEYS = 100;
