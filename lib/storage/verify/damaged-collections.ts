@@ -25,8 +25,8 @@ export function findDamagedCollections(
     // An index page, or a root that sorts among the pages of the previous one, has been read with those.
     if (readKey !== undefined && isAmongPages(root.toString(), readKey)) continue;
     readKey = root.toString();
-    for (const [key, value] of rows.iterate(root, upperBoundOf(readKey + PAGE_MARK[0]!)))
-      search.add(key, value);
+    const end = upperBoundOf(readKey + PAGE_MARK[0]!);
+    for (const [key, value] of rows.iterate(root, end)) search.add(key, value);
   }
   return search.finish();
 }

@@ -29,9 +29,8 @@ export async function exportTable(context: StepContext): Promise<void> {
   const file = `${site.folder}/export.ndjson`;
   const args = ['export', file, '--url', site.client(primary).url, ...site.accessFlags()];
   const run = async (): Promise<void> => {
-    const exported = await site.run<{ keys: number }>(args);
-    if (!(exported.keys >= foldersOf(keys).rest.count))
-      throw new Error(`exported only ${exported.keys} keys`);
+    const { keys: count } = await site.run<{ keys: number }>(args);
+    if (count < foldersOf(keys).rest.count) throw new Error(`exported only ${count} keys`);
   };
   try {
     await measure(context, { label: 'export', node: primary, pid: site.process(primary).pid, run });
@@ -45,9 +44,7 @@ export async function verifyReplica(context: StepContext): Promise<void> {
   await site.process(replica).stop();
   report('verify: size of the log', readableBytes(bytesOf(`${site.folder}/${replica}/data/*/wal/*`)));
   const run = (): Promise<unknown> => site.run(['verify', `${site.folder}/${replica}/data`], replica);
-  await measure(context, { label: 'verify', node: replica, pid: process.pid, run }).finally(() =>
-    site.recover(),
-  );
+  await measure(context, { label: 'verify', node: replica, pid: process.pid, run });
 }
 
 /** A new primary that finds the archive empty takes a snapshot at once. */
@@ -67,7 +64,7 @@ export async function archiveSnapshot(context: StepContext): Promise<void> {
     pid: site.process(replica).pid,
     trigger,
     run,
-  }).finally(() => site.recover());
+  });
 }
 
 async function measure(

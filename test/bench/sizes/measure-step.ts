@@ -45,8 +45,8 @@ async function runStep(step: Step, measurement: Measurement): Promise<void> {
   };
   const before = await site.recover();
   await step.run({ ...measurement, ...before, time });
-  report(`${step.name}: footprint`, footprintOf(site));
   const failovers = (await site.recover()).epoch - before.epoch;
+  report(`${step.name}: footprint`, footprintOf(site));
   const { plannedFailovers = 0 } = step;
   if (failovers !== plannedFailovers) {
     throw new Error(`saw ${failovers} failovers, expected ${plannedFailovers}`);

@@ -107,9 +107,9 @@ async function deleteUnder(session: Session, selections: readonly Selection[]): 
     for (const { prefix, spares } of selections) {
       for await (const keys of pagesUnder(session, prefix)) {
         const deletes = keys.filter(({ key }) => spares?.(key) !== true).map(({ key }) => ({ del: key }));
-        if (deletes.length > 0)
-          await caller.call('write', (options) => context.cluster.write(deletes, options));
-        hasDeleted ||= deletes.length > 0;
+        if (deletes.length === 0) continue;
+        await caller.call('write', (options) => context.cluster.write(deletes, options));
+        hasDeleted = true;
       }
     }
   } catch (error) {
