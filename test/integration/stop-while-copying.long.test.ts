@@ -31,13 +31,12 @@ describe('a node process, while its table is being copied', () => {
         (response) => response.status,
         () => undefined,
       );
-      const copies = (): Promise<string[]> => readdir(join(directory, 'snapshots'));
-      await eventually(async () => (await copies()).length > 0);
+      await eventually(() => node.stderr.includes('the copy hangs'));
       await node.set('color', 'green');
       expect(await node.stop(), node.stderr).to.equal(0);
       expect(node.stderr).to.include('"message":"stopped"');
       expect(await asked).to.not.equal(200);
-      expect(await copies()).to.deep.equal([]);
+      expect(await readdir(join(directory, 'snapshots'))).to.deep.equal([]);
       node = await startLoneNode({ dataDirectory: directory });
       expect(await node.get('color')).to.equal('green');
       expect(node.stderr).to.not.include('replayed');
