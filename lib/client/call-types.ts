@@ -76,11 +76,8 @@ export interface IncrementOptions extends WriteOptions {
   /** The key's time to live, such as `1m`. It applies only if this call creates the key. */
   readonly ttl?: string | undefined;
   /**
-   * Makes the key a rate limit counter that expires after this time, such as `1m`.
-   *
-   * - If the key is new, this works like `ttl`.
-   * - If the key exists but has no expiry, its count is reset to 0 before the increment, and it gets this
-   *   expiry.
+   * Makes the key a rate limit counter that expires after this time, such as `1m`. For a new key, this works
+   * like `ttl`. An existing key without an expiry is reset to 0 before the increment, and gets this expiry.
    */
   readonly window?: string | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * A distributed lock, stored as a key with a TTL. The holder renews the key regularly. Each renewal is a
- * conditional write, which succeeds only if no other client has written the key since the holder did.
+ * A distributed lock, stored as a key with a TTL. The holder renews it regularly, on the condition that no
+ * other client has written the key since.
  */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, WriteOptions } from './call-types.ts';
@@ -37,8 +37,8 @@ export interface Lock extends AsyncDisposable {
 }
 
 /**
- * The holder treats its lock as lost after this fraction of the TTL without a renewal. The margin is needed
- * because the cluster's clock may run faster than the holder's, and expire the key early.
+ * The holder treats its lock as lost after this fraction of the TTL without a renewal, because the cluster's
+ * clock may run faster than its own.
  */
 const SAFE_TTL_SHARE = 0.95;
 

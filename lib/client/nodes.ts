@@ -63,7 +63,7 @@ export interface NodesOptions {
 
 export type AccessOptions = Pick<NodesOptions, 'ca' | 'token' | 'tokenFile'>;
 
-/** Each lane has at most this many requests in flight. A request in flight occupies a socket. */
+/** Each lane has at most this many requests in flight, each on a socket of its own. */
 const LANE_REQUESTS_MAX = 64;
 
 export class Nodes {

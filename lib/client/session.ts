@@ -65,8 +65,7 @@ export class Session {
   note(position: string | null | undefined): void {
     const known = this.position;
     if (position == null || position === known || comparePositions(position, known ?? position) < 0) return;
-    // Search for the primary again if the epoch has changed, because another node may be the primary now.
-    // `parseInt` reads the epoch number, which is the first part of a position.
+    // `parseInt` reads the epoch number. In a new epoch, another node may be the primary.
     if (known && parseInt(known, 10) !== parseInt(position, 10)) {
       this.nodes.findPrimary();
       this.#former ??= known;
@@ -145,8 +144,8 @@ export class Session {
   }
 
   /**
-   * Rethrows an error. If the error says that a failover discarded a position (PositionLost), the session
-   * first forgets that position. Otherwise every later read would ask for it again, and fail.
+   * Rethrows an error. The session first forgets a lost position, or every later read would ask for it, and
+   * fail.
    */
   readonly #fail = (error: unknown): never => {
     if (!(error instanceof PositionLost)) throw error;

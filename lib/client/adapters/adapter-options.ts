@@ -4,16 +4,13 @@ import { Client, type ConnectOptions, type ErrorCode } from '../index.ts';
 import { Nodes } from '../nodes.ts';
 import { warnOnce } from '../warnings.ts';
 
-/**
- * An adapter takes its cluster as the URLs of the nodes, or as an existing client such as an embedded
- * replica.
- */
+/** The URLs of the nodes, or an existing client such as an embedded replica. */
 export type Cluster = string | readonly string[] | Client;
 
 export interface AdapterOptions extends ConnectOptions {
   /**
-   * The adapter puts this prefix before all its keys. Each kind of adapter has its own default prefix, so
-   * that an adapter's `clear` deletes no unrelated keys.
+   * The prefix of all the adapter's keys. Each kind of adapter has its own default, so that its `clear`
+   * deletes no unrelated keys.
    */
   readonly prefix?: string;
 }
@@ -21,10 +18,7 @@ export interface AdapterOptions extends ConnectOptions {
 export type ErrorListener = (error: unknown) => void;
 
 export interface ReportingOptions {
-  /**
-   * The adapter calls this function with each error that no caller receives, such as the failure of a write
-   * that continued in the background.
-   */
+  /** Called with each error that no caller receives, such as the failure of a background write. */
   readonly onError?: ErrorListener | undefined;
 }
 
@@ -53,8 +47,8 @@ export function lifetimeMsOf(ttl: unknown, unitMs: number): number {
 }
 
 /**
- * Converts milliseconds to the client's `ttl` option, and shortens the time to the longest that a node
- * accepts. Returns undefined if the key should not expire.
+ * Returns the client's `ttl` option, capped at what a node accepts, or undefined if the key should not
+ * expire.
  */
 export function ttlOf(ms: number | undefined): string | undefined {
   if (ms === undefined || ms === 0 || !Number.isFinite(ms)) return undefined;

@@ -15,21 +15,21 @@ import type { ErrorListener } from './adapter-options.ts';
 
 export interface Write {
   readonly key: string;
-  /** The written value has this many characters. */
+  /** The value's length in characters. */
   readonly length: number;
   readonly send: () => Promise<unknown>;
   /** Is called when the caller stops waiting for the write. */
   readonly onUnconfirmed?: () => void;
 }
 
-/** These two limits bound the memory of the backlog. */
+/** These bound the memory of the backlog. */
 const BACKLOG_WRITES_MAX = 10_000;
 const BACKLOG_LENGTH_MAX = 32 << 20;
 /** The assumed upload speed, in characters per millisecond. A caller waits longer for a larger value. */
 const LENGTH_PER_MS = 2_000;
 /**
- * A wait is counted in timer ticks of this length. If the program blocks its own thread, the blocked time
- * counts as only one tick. So a busy program is not mistaken for a silent cluster.
+ * A wait is counted in timer ticks. Time in which the program blocks its own thread counts as only one, so a
+ * busy program is not mistaken for a silent cluster.
  */
 const TICK_MS = 50;
 
@@ -95,9 +95,8 @@ export class BackgroundWrites {
   }
 
   /**
-   * Drops a key's write from the backlog, and waits for the key's background writes to end. Call this method
-   * before you change the key without `run`. Otherwise a background write could arrive late and undo your
-   * change.
+   * Drops a key's write from the backlog, and waits for its background writes. Call this before changing the
+   * key without `run`, or a late write could undo the change.
    */
   async supersede(key: string): Promise<void> {
     this.#removeFromBacklog(key);

@@ -13,12 +13,12 @@ import type { ErrorListener } from './adapter-options.ts';
 const BATCH_KEYS_MAX = 1_000;
 
 interface Batch {
-  /** This list holds all announced keys, including those of other batches. */
+  /** All announced keys, including those of other batches. */
   readonly keys: readonly string[];
   readonly fromIndex: number;
   /** The caller is expected to delete the key at this index next. */
   nextIndex: number;
-  /** This timer ends the batch if the caller does not complete it within one turn of the event loop. */
+  /** Ends the batch if the caller does not complete it within one turn of the event loop. */
   readonly timer: ReturnType<typeof setTimeout>;
 }
 

@@ -88,7 +88,8 @@ export class CacheKeys {
   }
 
   /**
-   * Waits for a change of `keys`. Its outcome also applies to their unconfirmed values up to `throughNumber`.
+   * Waits for a change of `keys`, whose outcome also applies to their unconfirmed values up to
+   * `throughNumber`.
    */
   async #track<Result>(
     keys: readonly string[],

@@ -22,7 +22,7 @@ export class KeySpace {
   readonly #client: Client;
   readonly #prefix: string;
   readonly #longPrefix: string;
-  /** At most this many bytes of a key fit after the prefix. A longer key is stored in a shortened form. */
+  /** The room after the prefix. A longer key is stored as a long key. */
   readonly #keyBytesMax: number;
 
   constructor(client: Client, prefix: string) {
@@ -78,15 +78,11 @@ export class KeySpace {
       await Promise.all(this.storedPrefixesOf(start).map((prefix) => this.#client.clear({ prefix })));
       return;
     }
-    // Long keys are stored in a shortened form that cuts off the end of `start`. A delete by prefix could
-    // therefore hit other keys too, so delete the keys one by one.
+    // The stored form of a long key cuts off the end of `start`, so a delete by prefix could hit other keys.
     for await (const key of this.keys(start)) await this.del(key);
   }
 
-  /**
-   * Returns the prefixes to search in the cluster for all keys that begin with `start`. The prefixes do not
-   * overlap.
-   */
+  /** Returns the disjoint prefixes under which the keys that begin with `start` are stored. */
   storedPrefixesOf(start: string): readonly string[] {
     const shortened = this.#shorten(start);
     if (start === '') return [this.#prefix];
@@ -116,14 +112,9 @@ export class KeySpace {
     return stored === undefined ? undefined : unpack(stored).key;
   }
 
-  /**
-   * Returns whether a key is stored unchanged. A key is stored in the form of a long key instead if:
-   * - it is too long
-   * - it contains half of a surrogate pair, and so has no UTF-8 form
-   * - it looks like the stored form of a long key, and so could overwrite that long key
-   */
+  /** A key is stored as a long key if it is too long, has no UTF-8 form, or could overwrite a long key. */
   #isOrdinary(key: string): boolean {
-    // A UTF-16 code unit takes at most three bytes in UTF-8. So a short key fits, and need not be encoded.
+    // A UTF-16 unit takes at most three bytes, so a short key need not be encoded.
     const fits = 3 * key.length <= this.#keyBytesMax || ENCODER.encode(key).length <= this.#keyBytesMax;
     return fits && key.isWellFormed() && !key.startsWith(LONG_KEYS);
   }

@@ -17,18 +17,17 @@ const RETRY_MS = 1_000;
 const REPORT_WAIT_MS = 1_000;
 
 export class KeyWatcher {
-  /** This promise resolves when the watcher has its starting point, or when its first attempt has failed. */
+  /** Resolves when the watcher has its starting point, or when its first attempt has failed. */
   readonly started: Promise<void>;
   readonly #options: KeyWatcherOptions;
   readonly #stopped = new AbortController();
   /**
-   * Maps the stored form of each long key to the original key. A long key exceeds a node's size limit, so it
-   * is stored under a hash (see key-space.ts). When the key is deleted, the node reports only that form.
+   * The long keys by their stored form (see key-space.ts), which is all that a node reports of a deletion.
    */
   readonly #longKeys = new Map<string, string>();
   /** For each key, the callbacks that wake the writers who are waiting in `untilReported`. */
   readonly #writers = new Map<string, Set<() => void>>();
-  /** The watcher has reported all changes up to this position in the cluster's log. */
+  /** The watcher has reported all changes up to this position. */
   #position: string | undefined;
 
   constructor(options: KeyWatcherOptions) {
@@ -40,10 +39,7 @@ export class KeyWatcher {
     this.#stopped.abort();
   }
 
-  /**
-   * Runs a write of `key`, and then waits until the listener has heard of a change of that key.
-   * @param write performs the write. If `write` returns false, this method does not wait for a change.
-   */
+  /** Runs `write`, and unless that returns false, waits until the listener has heard of a change of `key`. */
   async untilReported(key: string, write: () => Promise<boolean>): Promise<boolean> {
     const writers = this.#writers.get(key) ?? new Set();
     this.#writers.set(key, writers);
@@ -82,8 +78,7 @@ export class KeyWatcher {
       } catch (error) {
         onStarted();
         if (signal.aborted) return;
-        // These two errors mean that the saved position is gone from the cluster's log. The watch then
-        // restarts at the log's current position.
+        // The saved position is gone from the log, so restart at the current one.
         if (codeOf(error) === 'position-lost' || codeOf(error) === 'position-compacted') {
           this.#position = undefined;
         }
@@ -118,8 +113,7 @@ export class KeyWatcher {
   }
 
   /**
-   * Returns the original key for a change whose key is stored under a hash, and updates `#longKeys`. Returns
-   * undefined if the key was created and then deleted before the watcher could look it up.
+   * Updates `#longKeys`. Returns undefined if the key was deleted again before the watcher could look it up.
    */
   async #longKeyOf({ key: storedKey, deleted }: Change): Promise<string | undefined> {
     const key = this.#longKeys.get(storedKey) ?? (await this.#options.keys.readLongKey(storedKey));

@@ -51,10 +51,7 @@ type KeyvEntry = [key: string, value: string];
 export class KeyvShiplog {
   /** Keyv 5 assigns its namespace to this field. */
   namespace: string | undefined = undefined;
-  /**
-   * This store pretends to be etcd. Keyv 5 offers `iterator()` only if it knows the store's `dialect`, and
-   * Keyv 5 uses the dialect for nothing else.
-   */
+  /** Keyv 5 offers `iterator()` only for a `dialect` that it knows, and uses the dialect for nothing else. */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly client: Client;
   readonly #keys: CacheKeys;
@@ -164,7 +161,7 @@ export class KeyvShiplog {
     if (!isValueRead) this.#deletes.expect(listedKeys);
   }
 
-  /** Returns the `<namespace>/` part of a stored key. This part comes right after the store's prefix. */
+  /** The `<namespace>/` part of a stored key, right after the store's prefix. */
   get #start(): string {
     return `${encodeURIComponent(this.namespace ?? '')}/`;
   }

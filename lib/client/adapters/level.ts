@@ -40,9 +40,7 @@ type Operation =
 
 const MANIFEST = { encodings: { buffer: true }, has: true, implicitSnapshots: false };
 /**
- * The zero character has two uses:
- * - At the start of a stored value, it marks the rest of the value as base64.
- * - Appended to a key, it gives the next possible key in sort order.
+ * At the start of a stored value, this marks the rest as base64. Appended to a key, it gives the next key.
  */
 const ZERO = '\0';
 
@@ -149,7 +147,7 @@ class ShiplogSublevel extends AbstractSublevel<object, Buffer, unknown, unknown>
 class ShiplogIterator extends AbstractIterator<{ readonly client: Client }, Buffer, Buffer> {
   readonly #prefix: string;
   readonly #listing: ListOptions;
-  /** This generator yields the remaining entries. The field is undefined after a seek outside the range. */
+  /** The remaining entries, or undefined after a seek outside the range. */
   #entries: AsyncGenerator<Entry<Uint8Array>, void> | undefined;
 
   constructor(db: { readonly client: Client }, prefix: string, range: Range) {

@@ -1,14 +1,11 @@
 import { type ErrorListener, codeOf } from './adapter-options.ts';
 
-/**
- * A read is repeated at most this often. A client remembers up to two log positions. A failover can discard
- * both, and each discarded position makes one read fail.
- */
+/** A client remembers up to two positions. A failover can discard both, and each then makes one read fail. */
 const LOSSES_MAX = 2;
 
 /**
- * Runs a read, and repeats the read if the client reports that a failover lost a recent write. That error
- * goes to `onError` and not to the caller, because the lost write is rarely related to this read.
+ * Repeats a read that reports a write lost in a failover. That error goes to `onError`, because the lost
+ * write is rarely related to this read.
  */
 export async function readDespiteLoss<Result>(
   read: () => Promise<Result>,

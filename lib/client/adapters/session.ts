@@ -36,8 +36,8 @@ export class ShiplogStore extends session.Store {
   readonly #sessions: JsonView<SessionData>;
   readonly #renewals: BackgroundWrites;
   /**
-   * A separate client that renews sessions. A client's reads wait until the node has all of that client's
-   * writes. With a shared client, reads could wait for a renewal that was lost when the primary died.
+   * A client's reads wait for its own writes. With a shared client, they could wait for a renewal that was
+   * lost when the primary died.
    */
   readonly #renewalClient: Client;
   /** The ids of the sessions that `touch` has ended, and whose deletion continues in the background. */
@@ -69,8 +69,7 @@ export class ShiplogStore extends session.Store {
       const found = await readDespiteLoss(() => this.client.entry(this.#prefix + id), this.#onError);
       if (found === undefined) return null;
       const data = JSON.parse(found.value) as Partial<SessionData>;
-      // Take the cookie's expiry date from the key. The date inside the stored session may be stale, because
-      // `touch` extends the key's life without rewriting the session.
+      // The date inside the session may be stale, because `touch` extends only the key's life.
       if (data.cookie?.expires && found.expires !== undefined) data.cookie.expires = new Date(found.expires);
       return data as SessionData;
     });

@@ -47,8 +47,7 @@ export class ExportDownload {
     readonly totalKeys: number | undefined;
     readonly sizeBytes: number;
   } {
-    // Report no total for an export of one prefix: the key count in the export's header covers the whole
-    // table.
+    // The key count in the header covers the whole table, so an export of one prefix has no total.
     return {
       keys: Math.max(0, this.#lines - 1),
       totalKeys: this.#header?.prefix === undefined ? this.#header?.keys : undefined,

@@ -3,8 +3,8 @@ import type { ConnectOptions } from '../client.ts';
 import type { Transport } from '../../env/network/transport.ts';
 
 /**
- * Returns a `fetch` that sends requests through `transport`, using the transport's certificates and tokens.
- * This `fetch` does not follow redirects.
+ * Returns a `fetch` that sends through `transport`, with its certificates and tokens. It follows no
+ * redirects.
  */
 export function fetchOver(transport: Transport): NonNullable<ConnectOptions['fetch']> {
   return async (url, { method = 'GET', headers = {}, body, signal }) => {

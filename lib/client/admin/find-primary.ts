@@ -12,8 +12,7 @@ export interface FoundPrimary {
 }
 
 /**
- * Finds the primary. The function first asks the node that `client` connects to. That node's status lists the
- * cluster's members and the node's upstream, and the function asks those nodes next.
+ * Finds the primary by asking the node of `client`, and then the members and the upstream in its status.
  *
  * An isolated former primary may not know that it was replaced. So if several nodes claim to be the primary,
  * the one with the latest epoch is chosen.
@@ -47,7 +46,7 @@ export async function findPrimary(
   return { start, answers: answers.map(({ status }) => status), primary: primaries[0] };
 }
 
-/** Returns whether the node is a primary that takes writes. A primary that is fenced reports the role `replica`. */
+/** Returns whether the node is a primary that takes writes. A fenced primary reports the role `replica`. */
 export function takesWrites(status: StatusDocument): boolean {
   return status.role === 'primary' && (status.state === 'primary' || status.state === 'handing-over');
 }

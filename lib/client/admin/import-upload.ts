@@ -1,6 +1,4 @@
-/**
- * Uploads lines to `POST /import`, and finds out how many of them the cluster stored, even after a failure.
- */
+/** Uploads lines to `POST /import`, and finds out how many the cluster has stored, even after a failure. */
 import { isErrorCode, isShiplogError, ShiplogError } from '../../base/errors.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -29,16 +27,13 @@ export interface ImportUploadOptions {
 }
 
 export interface ImportAccount {
-  /**
-   * How many lines are done, counted from the start of the input. This includes both the lines that the
-   * cluster has stored and those that the import skipped.
-   */
+  /** How many lines from the start of the input the cluster has stored, or the import has skipped. */
   readonly lines: number;
   /** The position of the last stored line, or null if the node has reported none. */
   readonly position: string | null;
   /**
-   * Whether `lines` is exact. It is false if the client could not get the node's final count. The cluster may
-   * then have stored more than `lines` lines, but not fewer.
+   * False if the client could not get the node's final count. The cluster may then have stored more than
+   * `lines` lines, but not fewer.
    */
   readonly isExact: boolean;
   /**
@@ -65,7 +60,6 @@ export class ImportUpload {
   #url: string;
   #account: ImportAccount;
   #positionBefore: string | undefined;
-  /** The error that reading the input threw, if any. It ends the upload early. */
   #sourceError: Error | undefined;
 
   constructor(options: ImportUploadOptions) {
@@ -85,20 +79,14 @@ export class ImportUpload {
     return this.#account;
   }
 
-  /**
-   * Returns the error that reading the input threw, if any. A retry with the same input would fail the same
-   * way.
-   */
+  /** The error that reading the input threw, if any. A retry with the same input would fail the same way. */
   get sourceError(): Error | undefined {
     return this.#sourceError;
   }
 
   /**
-   * Runs the import.
-   *
-   * - If it fails after the upload has begun, the error is returned in the result.
-   * - If it fails before any input is sent, the error is thrown. It is then the node's ShiplogError, a
-   *   TransportError, or an error from reading the input.
+   * Runs the import. A failure after the upload has begun is returned in the result.
+   * @throws the node's ShiplogError, a TransportError or the input's error, if no input has been sent yet.
    */
   async run(): Promise<ImportEnd> {
     await this.#findPrimary();
@@ -113,15 +101,12 @@ export class ImportUpload {
       const exchange = this.#exchange({ ...limits, refusesRedirects: true });
       return await this.#sendOrAsk(this.#lines(source, first, exchange), exchange);
     } finally {
-      // Close the input, but do not await that: the input may be blocked in a read that never ends.
+      // Do not await this, because the input may be blocked in a read that never ends.
       source.return?.().catch(() => {});
     }
   }
 
-  /**
-   * Finds the primary by sending an empty import and following its redirects. The real upload must not be
-   * redirected, because input from a pipe cannot be read a second time.
-   */
+  /** The real upload must not be redirected, because input from a pipe can't be read a second time. */
   async #findPrimary(): Promise<void> {
     const exchange = this.#exchange({ headMs: ASK_MS_MAX, idleMs: ASK_MS_MAX, signal: this.#options.leave });
     try {
@@ -134,10 +119,10 @@ export class ImportUpload {
   }
 
   /**
-   * Waits for the first line of input. The wait can take minutes, for example if the input is piped from an
-   * export. The request must not start earlier, because the node may time out an idle request.
+   * The first line can take minutes, as from an export. The request must not start earlier, because the node
+   * may time out an idle one.
    * @returns false if the import was aborted.
-   * @throws the input's error. Nothing has been sent at that point.
+   * @throws the input's error.
    */
   #awaitFirstLine(first: Promise<unknown>): Promise<boolean> {
     const { leave } = this.#options;
@@ -163,7 +148,7 @@ export class ImportUpload {
       const { account, error } = await this.#send(lines, exchange);
       return { account, error: this.#sourceError ?? error };
     } catch (error) {
-      // The upload broke off before the node said how many lines it stored. Ask for that number separately.
+      // The upload broke off before the node said how many lines it has stored.
       return {
         account: await this.#pollResult(),
         error: (leave?.aborted === true ? leave.reason : error) as Error,
@@ -182,8 +167,7 @@ export class ImportUpload {
     });
     if (exchange.status !== 200) {
       const error = await exchange.refusal();
-      // A proxy's error does not say how many lines were stored. Throw, so that the caller asks the node for
-      // that number.
+      // A proxy's error does not say how many lines were stored, so the caller has to ask the node.
       if (isResponseLost(error)) throw error;
       this.#note(error.extra, true);
       return { account: this.#account, error };
@@ -198,8 +182,8 @@ export class ImportUpload {
   }
 
   /**
-   * Yields the input as the request body. If reading the input fails, this saves the error and ends the body
-   * normally, so that the node still stores and reports the earlier lines.
+   * If reading the input fails, the body ends normally, so that the node still stores and reports the earlier
+   * lines.
    */
   async *#lines(
     source: AsyncIterator<Uint8Array>,
@@ -232,10 +216,7 @@ export class ImportUpload {
     };
   }
 
-  /**
-   * Polls the node for the import's final count. The node may need a moment to notice that the upload has
-   * ended.
-   */
+  /** Polls for the final count, because the node may need a moment to notice that the upload has ended. */
   async #pollResult(): Promise<ImportAccount> {
     const { clock, id } = this.#options;
     const lastReported: ImportAccount = { ...this.#account, isExact: false };

@@ -2,9 +2,8 @@ import { isErrorCode, isShiplogError } from '../../base/errors.ts';
 import { mayHaveExecuted } from '../request/outcome.ts';
 
 /**
- * Returns true if a node may have executed the request but the client got no readable response from a node. A
- * response with an unknown error code counts as unreadable: it may come from a gateway, whose JSON errors can
- * look like those of a node.
+ * Returns true if a node may have executed the request, but no node's response has arrived. An unknown error
+ * code may come from a proxy, whose JSON errors can look like a node's.
  */
 export function isResponseLost(error: unknown): boolean {
   const isFromNode = isShiplogError(error) && error.code !== 'peer-protocol' && isErrorCode(error.code);

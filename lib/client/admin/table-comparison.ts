@@ -52,8 +52,8 @@ export async function compareTables(
       const grownLsns = furthestLsn - (lastFurthestLsn ?? furthestLsn);
       aheadLsns = Math.max(100, aheadLsns * 2, grownLsns);
     } else {
-      // Some node did not reach `targetLsn` in time: either writes have stopped, or that node is far behind.
-      // Aiming further ahead would not help. Aim the next attempt at the LSN of the most advanced node.
+      // A node did not reach `targetLsn` in time. Writes have stopped or it is far behind, so aiming further
+      // ahead would not help.
       aheadLsns = 0;
       obstacle = failures[0]!.message;
     }
@@ -80,14 +80,14 @@ function comparisonOf(digests: TableComparison['digests']): TableComparison {
 
 async function furthestVisibleLsn(clients: readonly ShiplogClient[]): Promise<number> {
   const statuses = await Promise.all(clients.map((client) => client.status()));
-  // Refuse two URLs of the same node: comparing a node with itself would always report equal tables.
+  // Comparing a node with itself would always report equal tables.
   if (new Set(statuses.map((status) => status.nodeId)).size < statuses.length) {
     throw new ShiplogError(
       'bad-request',
       `two of these URLs lead to the same node: ${clients.map((client) => client.url).join(', ')}`,
     );
   }
-  // Ignore null cluster ids: a node without data belongs to no cluster yet.
+  // A node without data belongs to no cluster yet.
   const clusterIds = new Set(statuses.map((status) => status.clusterId).filter((id) => id !== null));
   if (clusterIds.size > 1) {
     throw new ShiplogError(

@@ -1,6 +1,6 @@
 /**
- * Asks for a key reservation with a conditional batch. If a condition fails, the primary can reserve the keys
- * for the client's retry, and this module reads that reservation from the response.
+ * Asks for a key reservation with a conditional batch, and reads the one that the primary grants if a
+ * condition fails.
  */
 import {
   RESERVATION_HEADER,
@@ -17,9 +17,7 @@ export interface GrantedReservation {
   readonly id: string;
   /** The key whose condition has failed. */
   readonly key: string;
-  /**
-   * The rows that the primary sent with the key reservation, by their keys. A missing key maps to undefined.
-   */
+  /** The rows that came with the reservation. A missing key maps to undefined. */
   readonly rows: ReadonlyMap<string, ReadValue<Uint8Array> | undefined>;
 }
 

@@ -131,7 +131,6 @@ const PROMOTION = objectKindOf({
 
 const OPERATION = { hazards: ['condition'] } as const;
 
-/** This table describes `ShiplogClient`. */
 export const SINGLE_NODE = {
   get: { takes: { key: TEXT }, options: { min: ANY } },
   getBytes: { takes: { key: TEXT }, options: { min: ANY } },

@@ -1,7 +1,4 @@
-/**
- * Acquires a lock. A caller first waits for its turn within this program, and then takes the lock's key in
- * the cluster.
- */
+/** Acquires a lock. A caller first waits for its turn within this program, and then takes the lock's key. */
 import { CodedError, isShiplogError } from '../../base/coded-error.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { OutcomeUnknown, PreconditionFailed } from '../errors.ts';
@@ -16,20 +13,12 @@ export interface AcquisitionOptions {
   readonly deadline: Deadline;
   /** If false, the acquisition fails at once when the lock is held. */
   readonly waits: boolean;
-  /**
-   * How long a successful write of the lock's key guarantees the lock. The time counts from the moment when
-   * the write was first sent.
-   */
+  /** See `LeaseTerms.safeMs`. */
   readonly safeMs: number;
   readonly ack: AckLevel | undefined;
 }
 
-/**
- * Acquires one lock for one caller. On failure, `run` throws one of these:
- * - a `timeout` error that says why the lock was not acquired
- * - the signal's reason, if the caller's signal aborts
- * - a node's permanent error
- */
+/** On failure, `run` throws a `timeout` that says why, the signal's reason, or a node's permanent error. */
 export class Acquisition {
   readonly #options: AcquisitionOptions;
   /** Says why the lock has not been acquired so far. */

@@ -6,8 +6,7 @@ import { RUNTIME_TIMERS, type Timer } from '../time/timers.ts';
 import type { LockKey, LockWrite } from './lock-key.ts';
 
 /**
- * The lease checks at least this often whether the lock has expired. One long timer would not be enough:
- * timers stop while the machine is suspended, but the key's TTL keeps running in the cluster.
+ * One long timer would not do: timers stop while the machine is suspended, but the key's TTL keeps running.
  */
 const CHECK_INTERVAL_MS = 100;
 /** The lease renews the lock when this fraction of `safeMs` has passed. */
@@ -18,12 +17,9 @@ export interface LeaseTerms {
   readonly position: string;
   /** Measures the time since the write that acquired the lock was first sent. */
   readonly age: Stopwatch;
-  /**
-   * How long a successful write of the lock's key guarantees the lock. The time counts from the moment when
-   * the write was first sent.
-   */
+  /** How long a successful write of the key guarantees the lock, from the moment when it was first sent. */
   readonly safeMs: number;
-  /** The lease calls this function when the lock is released or lost, possibly more than once. */
+  /** Called when the lock is released or lost, possibly more than once. */
   readonly onEnd: () => void;
 }
 
@@ -51,10 +47,7 @@ export class Lease {
     this.#check();
   }
 
-  /**
-   * A signal that aborts when the holder has to stop using the lock. The getter first checks whether the lock
-   * has expired, so the signal is accurate even right after the program was frozen.
-   */
+  /** Checks for expiry first, so that the signal is accurate even right after the program was frozen. */
   get signal(): AbortSignal {
     if (!this.#holding.signal.aborted) this.#loseIfExpired();
     return this.#holding.signal;

@@ -10,10 +10,10 @@ import { watch } from '../watch.ts';
 
 /** One conditional write of a lock's key. Sending the write again does not execute it again. */
 export interface LockWrite {
-  /** To renew the lock, this is the position of the key's last write. To take a free lock, it is null. */
+  /** The position of the key's last write for a renewal, or null to take a free lock. */
   readonly ifPosition: string | null;
   readonly idempotencyKey: string;
-  /** This stopwatch starts before the write is first sent, and therefore before the key's TTL starts. */
+  /** Starts before the write is first sent, and therefore before the key's TTL does. */
   readonly age: Stopwatch;
 }
 
@@ -84,8 +84,7 @@ export class LockKey {
    * @param onHeld is called with the key's expiry time whenever the holder has taken or renewed the lock.
    */
   async untilFree(deadline: Deadline, onHeld: (expires: string | undefined) => void): Promise<void> {
-    // Use a separate session, so that the watch starts exactly at the position of the read below. Other calls
-    // could advance the shared session past the key's deletion, and the watch would then miss the deletion.
+    // Other calls could advance the shared session past the key's deletion, which the watch would then miss.
     const own = new Session(this.#session.nodes);
     own.note(this.#session.position);
     const watching = new AbortController();

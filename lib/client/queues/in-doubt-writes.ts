@@ -30,13 +30,12 @@ interface SentWrite extends WriteScope {
 
 interface GivenUpWrite extends WriteScope {
   readonly idempotencyKey: string;
-  /** Completes when the current attempt to resolve this in-doubt write has ended, with or without success. */
+  /** Resolves when the current attempt to resolve this write has ended, with or without success. */
   resolving?: Promise<void> | undefined;
 }
 
 /**
- * If in-doubt writes cover more keys than this, every new write first resolves the oldest in-doubt writes.
- * That bounds the memory.
+ * Above this many keys in doubt, every new write first resolves the oldest writes. That bounds the memory.
  */
 const KEYS_MAX = 50_000;
 /** The caller of a request that has been out for this long may have given up, without saying so yet. */
@@ -133,9 +132,7 @@ export class InDoubtWrites {
     return [...this.#sent].filter((write) => isLate(write) && mayMeet(write, selection));
   }
 
-  /**
-   * Returns the in-doubt writes that may change the selected keys. Each write maps to one of its own keys.
-   */
+  /** Returns the in-doubt writes that may change the selected keys, each with one of its own keys. */
   #givenUpWrites(selection: KeySelection): Map<GivenUpWrite, string> {
     const found = this.#givenUp.find(selection);
     for (const write of this.#givenUpScripts) if (mayMeet(write, selection)) found.set(write, write.keys[0]!);

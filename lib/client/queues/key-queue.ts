@@ -6,8 +6,8 @@ import { Semaphore } from './semaphore.ts';
 export type LeaveQueue = () => void;
 
 /**
- * Lets the callers in one program work on a key one after another. Without this queue they would compete at
- * the node, where all but one of their conditional writes fail in every round.
+ * Lets the callers in one program work on a key in turn. At the node, all but one of their conditional writes
+ * would fail in every round.
  */
 export class KeyQueue {
   readonly #semaphores = new Map<string, Semaphore>();

@@ -25,7 +25,6 @@ export class Semaphore {
     return this.#permitsTaken === 0;
   }
 
-  /** Takes a permit if one is free, and returns whether one was. */
   tryAcquire(): boolean {
     if (this.isFull) return false;
     this.#permitsTaken += 1;

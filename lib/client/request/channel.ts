@@ -6,9 +6,9 @@ export interface HttpRequest {
   readonly method: string;
   /** The path and the query, percent-encoded. */
   readonly target: string;
-  /** The request's headers, with names in lower case. */
+  /** Names are in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** The request's body. Only the channel in `admin/` can send a stream. */
+  /** Only the channel in `admin/` can send a stream. */
   readonly body?: string | Uint8Array | AsyncIterable<Uint8Array>;
 }
 
@@ -19,7 +19,7 @@ export interface ResponseHeaders {
 export interface HttpResponse {
   readonly status: number;
   readonly headers: ResponseHeaders;
-  /** The response's body. Reading it throws a TransportError if the connection breaks. */
+  /** Reading the body throws a TransportError if the connection breaks. */
   readonly body: AsyncIterable<Uint8Array>;
   /** Returns the body if it has arrived in one piece, which spares the reader a timer and several promises. */
   readonly takeWholeBody?: () => Uint8Array | undefined;
@@ -27,10 +27,7 @@ export interface HttpResponse {
 
 export interface Channel {
   readonly timers: Timers;
-  /**
-   * Returns true if the channel adds no access token to requests. A channel without this method is assumed to
-   * add one, as a program's own `fetch` may.
-   */
+  /** A channel without this method is assumed to add an access token, as a program's own `fetch` may. */
   addsNoToken?(): boolean;
   /**
    * Sends one request, without following redirects, and resolves when the response's headers have arrived.

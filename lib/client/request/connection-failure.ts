@@ -30,10 +30,7 @@ const PATTERNS: readonly (readonly [ConnectionFailure, RegExp])[] = [
 
 const CAUSES_MAX = 8;
 
-/**
- * Classifies a network error. Returns undefined if the error is not recognized, as is always the case in a
- * browser.
- */
+/** Returns undefined if the error is not recognized, as always in a browser. */
 export function connectionFailureOf(error: unknown): ConnectionFailure | undefined {
   // URLs are removed from the text, because a key in a URL could match a pattern.
   const text = causesOf(error)

@@ -1,7 +1,6 @@
 /**
- * One HTTP request to a node, and the response. Every request of `connect`, of `ShiplogClient` and of the
- * commands built on them is an exchange. An exchange follows redirects, applies timeouts and keeps secrets
- * out of errors. An exchange never retries.
+ * One HTTP request to a node, and its response. Every request of both clients is an exchange. It follows
+ * redirects, applies timeouts and keeps secrets out of errors, but never retries.
  */
 import { CodedError } from '../../base/coded-error.ts';
 import { TransportError } from '../../env/network/transport.ts';
@@ -26,16 +25,13 @@ export interface ExchangeOptions {
   readonly refusesRedirects?: boolean;
 }
 
-/**
- * A body that is read whole has at most this many bytes. That is enough for a page of keys with the largest
- * values, even after JSON escaping.
- */
+/** This is enough for a page of keys with the largest values, even after JSON escaping. */
 const BODY_BYTES_MAX = 128 * 1024 * 1024;
 const UTF8 = new TextDecoder();
 
 /**
- * One request and its response. After `send` has resolved, the caller must either read the body (with `text`,
- * `bytes`, `chunks` or `refusal`) or call `abort`.
+ * After `send` has resolved, the caller must either read the body (with `text`, `bytes`, `chunks` or
+ * `refusal`) or call `abort`.
  */
 export class Exchange {
   readonly #channel: Channel;
@@ -103,7 +99,6 @@ export class Exchange {
     if (this.status !== 200) throw await this.refusal();
   }
 
-  /** Reads the whole body as UTF-8. */
   async text(): Promise<string> {
     return UTF8.decode(await this.bytes());
   }
@@ -217,8 +212,8 @@ export class Exchange {
   }
 
   /**
-   * Removes secrets from the message of a TransportError. If the message holds a secret, the result is a copy
-   * of the error. The copy omits `cause`, because the cause may hold the same secret.
+   * If a TransportError's message holds a secret, returns a masked copy. That has no `cause`, which may hold
+   * the same secret.
    */
   #redacted(error: unknown): unknown {
     if (!(error instanceof TransportError)) return error;

@@ -49,8 +49,8 @@ function globalFetch(): Fetch {
 }
 
 /**
- * Returns the chunks of a response, and stops reading when the signal aborts. Passing the signal to `fetch`
- * is not enough: on Node.js 20, `fetch` ignores the signal once the request has been garbage-collected.
+ * Stops reading when the signal aborts. On Node.js 20, `fetch` itself ignores the signal once the request has
+ * been garbage-collected.
  */
 async function* bodyOf({ body }: Response, url: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   if (body === null) return;

@@ -1,10 +1,7 @@
 /** Parses a streamed body that has one JSON document on each line. */
 import { parseJson, protocolError } from '../errors.ts';
 
-/**
- * The default limit for the length of a line. It is ample for progress reports, but a stream that carries
- * values needs a higher limit.
- */
+/** This default is ample for progress reports. A stream that carries values needs a higher limit. */
 const LINE_LENGTH_MAX = 4 * 1024 * 1024;
 
 /** @throws ShiplogError `peer-protocol` for a line that is not JSON, is too long, or lacks its newline. */

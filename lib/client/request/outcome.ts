@@ -14,9 +14,8 @@ export function mayHaveExecuted(error: unknown): boolean {
 }
 
 /**
- * These refusals prove that no earlier attempt of the write was executed. The primary sends them only after
- * looking up the request's idempotency key. If an earlier attempt had been executed, the primary would have
- * repeated that attempt's response instead.
+ * These refusals prove that no earlier attempt was executed. The primary sends them only after looking up the
+ * idempotency key, and would otherwise have repeated that attempt's response.
  */
 const REFUSALS_AFTER_LOOKUP: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'precondition-failed',
@@ -28,7 +27,6 @@ const REFUSALS_AFTER_LOOKUP: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'evictable-queue',
 ]);
 
-/** One attempt to send a write. */
 interface Attempt {
   readonly url: string;
 }

@@ -1,7 +1,4 @@
-/**
- * Decides which redirects the client follows. A replica responds to a write with a redirect, unless the
- * replica forwards writes to the primary.
- */
+/** Decides which redirects the client follows. A replica redirects a write, unless it forwards writes. */
 import { CodedError } from '../../base/coded-error.ts';
 
 export const REDIRECT_STATUS = 307;

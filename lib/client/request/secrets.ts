@@ -1,4 +1,4 @@
-/** `withoutSecrets` masks a token only if it is at least this long. Shorter ones match ordinary words. */
+/** A shorter token is not masked, because it would match ordinary words. */
 const TOKEN_LENGTH_MIN = 6;
 
 /**

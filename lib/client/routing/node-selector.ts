@@ -84,10 +84,7 @@ export class NodeSelector {
     }
   }
 
-  /**
-   * Switches from the node at `url` to the next node. The switch affects writes if `isWrite` is true, and
-   * reads otherwise. Nothing changes if another call has already switched away from `url`.
-   */
+  /** Moves writes or reads from `url` to the next node, unless another call has already done so. */
   leave(url: string, isWrite: boolean): void {
     if (url !== (isWrite ? this.#writer : this.#reader)) return;
     const next = this.urls[(this.urls.indexOf(url) + 1) % this.urls.length]!;
@@ -106,7 +103,7 @@ export class NodeSelector {
     this.#isSearchDue = nowMs - this.#searchedMs < SEARCH_MS;
     if (this.#isSearchDue) return;
     this.#searchedMs = nowMs;
-    // Ignore errors: the search simply skips a node that does not respond.
+    // The search skips a node that does not respond.
     for (const url of this.urls) this.#askWhetherPrimary(url).catch(() => {});
   }
 

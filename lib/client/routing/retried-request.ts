@@ -50,18 +50,14 @@ const FIRST_SILENCE_MS = 2_000;
 /** An attempt fails if the response's body stalls for this long. */
 const BODY_IDLE_MS = 5_000;
 /**
- * The assumed upload speed, because `fetch` does not report an upload's progress. The client adds the
- * estimated upload time to its wait before the next attempt. Otherwise two uploads of the same body would
- * compete for bandwidth.
+ * The assumed upload speed, because `fetch` reports no progress. The next attempt waits for the estimated
+ * upload time too, so that two uploads of one body do not compete.
  */
 const UPLOAD_CHARACTERS_PER_MS = 500;
 /** Each time all nodes have been tried, the request pauses for about this long per attempt made so far. */
 const PAUSE_STEP_MS = 20;
 const PAUSE_MS_MAX = 500;
-/**
- * A retry starts only if more than this much time is left before the deadline. With less time, the retry
- * would be cut off at once, which would leave the outcome of a write unknown.
- */
+/** With less time left, a retry would be cut off at once, and leave the outcome of a write unknown. */
 const ATTEMPT_MS_MIN = 10;
 
 export class RetriedRequest<Result> {
@@ -111,11 +107,9 @@ export class RetriedRequest<Result> {
   }
 
   /**
-   * Sends the request, with retries, and returns the result of the first successful attempt.
-   * @throws one of these:
-   * - the signal's reason, if the deadline's signal aborts
-   * - OutcomeUnknown, if a write may have happened
-   * - the last attempt's error otherwise
+   * Returns the result of the first successful attempt.
+   * @throws the signal's reason if it aborts, OutcomeUnknown if a write may have happened, and otherwise the
+   *   last attempt's error.
    */
   run(): Promise<Result> {
     const removeListener = this.#deadline.onEnd(() => this.#onDeadline());
@@ -146,7 +140,7 @@ export class RetriedRequest<Result> {
 
   #startAttempt(): void {
     if (this.#latest !== undefined && this.#running.has(this.#latest)) {
-      // The wait for a response is over, and the latest attempt is still running. Switch to another node.
+      // The latest attempt has stayed silent, so switch to another node.
       this.#context.selector.leave(this.#latest.url, this.#isWrite);
       this.#silenceMs *= 2;
       this.#failIfForeign();
@@ -274,10 +268,7 @@ export class RetriedRequest<Result> {
     if (attempt === this.#latest || this.#abortGrace !== undefined) this.#scheduleRetry();
   }
 
-  /**
-   * Checks whether an attempt failed because it sent plain HTTP to a TLS port. If so, returns an error that
-   * explains the mistake.
-   */
+  /** Returns an error that explains the mistake, if the attempt has sent plain HTTP to a TLS port. */
   async #wrongSchemeError(url: string, failure: unknown): Promise<CodedError | undefined> {
     const { channel, selector } = this.#context;
     const isSuspect = !selector.isConfirmed(url) && connectionFailureOf(failure) === 'closed';

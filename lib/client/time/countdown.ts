@@ -12,8 +12,7 @@ const STEP_MS = 500;
 /** A wake-up that is late by more than this counts as a stall, and extends the countdown. */
 const STALL_MS_MIN = 100;
 /**
- * If the timer that ends the countdown fires late, the countdown is extended by at most this much. The
- * program can then read responses that have already arrived.
+ * If the last timer fires late, the program gets up to this much longer to read responses that have arrived.
  */
 const GRACE_MS_MAX = 250;
 /** Even in an idle program, a timer can fire this many milliseconds late. */

@@ -5,7 +5,6 @@ import { RUNTIME_TIMERS } from './timers.ts';
 /** The limit of one call. A deadline ends when the call's timeout has passed or the call's signal aborts. */
 export class Deadline {
   readonly timeoutMs: number;
-  /** The signal that the caller passed. */
   readonly signal: AbortSignal | undefined;
   readonly #listeners = new Set<() => void>();
   readonly #countdown = new Countdown(RUNTIME_TIMERS, () => this.#end());
@@ -42,10 +41,7 @@ export class Deadline {
     return () => void this.#listeners.delete(listener);
   }
 
-  /**
-   * Returns the error for a call whose deadline has ended. The error is the signal's reason if the caller's
-   * signal has aborted, and a `timeout` otherwise.
-   */
+  /** Returns the error for a call whose deadline has ended: the signal's reason, or else a `timeout`. */
   errorOf(message: string, cause?: unknown): unknown {
     if (this.signal?.aborted === true) return this.signal.reason;
     return new CodedError('timeout', message, { status: 504, cause });

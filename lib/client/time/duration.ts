@@ -1,10 +1,7 @@
 import { CodedError } from '../../base/coded-error.ts';
 import { parseDuration } from '../../base/duration.ts';
 
-/**
- * Converts a duration like `30s` to milliseconds.
- * @throws ShiplogError `bad-request`.
- */
+/** @throws ShiplogError `bad-request` unless the text is a duration like `30s`. */
 export function msOf(duration: string): number {
   const ms = parseDuration(duration);
   if (typeof ms === 'string') {

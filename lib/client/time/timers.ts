@@ -17,8 +17,8 @@ export const RUNTIME_TIMERS: Timers & { wallMs(): number } = {
     const timer = setTimeout(callback, delayMs);
     return {
       cancel() {
-        // Calling `unref` before `clearTimeout` saves time on Node.js, which has one internal list for all
-        // timers of the same duration. With `unref`, Node.js keeps that list for the next timer.
+        // Node.js has one internal list for all timers of the same duration. After `unref`, it keeps that
+        // list for the next timer, which saves time.
         (timer as { unref?: () => void }).unref?.();
         clearTimeout(timer);
       },
