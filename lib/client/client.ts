@@ -28,7 +28,7 @@ import type {
   BatchCheck,
 } from './call-types.ts';
 import { type Signatures, checkOf, guard } from './calls/arguments.ts';
-import { askingForBytes, bytesIn, textOf } from './calls/bytes.ts';
+import { bytesIn, textOf } from './calls/bytes.ts';
 import { KeyCalls } from './calls/key-calls.ts';
 import { CLIENT, CONNECT } from './calls/signatures.ts';
 import { type Update, type UpdateReader, updateWithReservation } from './calls/update.ts';
@@ -113,7 +113,7 @@ export class Client {
     keys: readonly string[],
     options: CallOptions = {},
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
-    return keys.length === 0 ? [] : this.session.run(calls.getManyBytes(keys, 'base64'), options);
+    return keys.length === 0 ? [] : this.session.run(calls.getManyBytes(keys), options);
   }
 
   /** Works like `entriesBytes`, and returns only the position and the expiry of each key. */
@@ -228,10 +228,7 @@ export class Client {
 
   /** Returns one page of `GET /keys`. */
   async page(options: Omit<KeysOptions, 'min'> & CallOptions = {}): Promise<KeysDocument> {
-    if (options.bytes !== 'base64') return this.session.run(calls.keys(options), options);
-    return this.session.within(options, (deadline) =>
-      askingForBytes((bytes) => this.session.send(calls.keys({ ...options, bytes }), deadline)),
-    );
+    return this.session.run(calls.keys(options), options);
   }
 
   async count(options: KeysRange & CallOptions = {}): Promise<number> {

@@ -1,7 +1,7 @@
 /** Follows `GET /watch`, and resumes at another node when the stream ends. */
 import { CodedError } from '../base/coded-error.ts';
 import type { CallOptions, Change } from './call-types.ts';
-import { askingForBytes, bytesIn } from './calls/bytes.ts';
+import { bytesIn } from './calls/bytes.ts';
 import { queryOf } from './calls/calls.ts';
 import { refusalOf } from './errors.ts';
 import type { ResponseHeaders } from './request/channel.ts';
@@ -103,14 +103,12 @@ async function* sentChanges(
     const changes: SentChange[] = [];
     let isFirst = true;
     let behindMs = 0;
-    const open = (bytes?: 'base64'): Promise<LineStream<Line>> =>
-      openStream(session, options, bytes, () => after, requestHeaders);
-    const stream = await (accepted === 'bytes' ? askingForBytes(open) : open());
+    const bytes = accepted === 'bytes' ? 'base64' : undefined;
+    const stream = await openStream(session, options, bytes, () => after, requestHeaders);
     for await (const line of untilBroken(stream.lines)) {
       const { step, ...change } = line;
       const { position, status } = line;
-      // After an older node has refused `bytes`, a newer one may have got the request without it. Ask again.
-      const mayResume = status === 500 || (accepted === 'bytes' && line.code === 'binary-value');
+      const mayResume = status === 500;
       if (mayResume) failures += 1;
       if (status !== undefined && ((status < 500 && !mayResume) || failures > FAILURES_MAX)) {
         throw refusalOf(status, JSON.stringify(line));

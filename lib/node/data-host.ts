@@ -60,7 +60,7 @@ export function dataHostOf(dependencies: DataHostDependencies): DataHost {
     readableEngine: () => readGate.readableEngine(),
     target: () => generation.current,
     ackPolicy: acknowledgements,
-    requireSupport: (kind) => generation.downstream?.knownWrites.admit(kind),
+    requirePages: () => generation.downstream?.knownWrites.admit('pages'),
     isSupported: (kind) => generation.downstream?.knownWrites.isKnownToAll(kind) === true,
 
     members: () => members.all,

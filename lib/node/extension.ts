@@ -53,7 +53,7 @@ export interface WritePathExtension {
 export interface ExtensionHost
   extends
     Pick<DataHost, 'clock' | 'random' | 'state' | 'engine' | 'readableEngine' | 'ackPolicy' | 'isSupported'>,
-    Pick<DataServices, 'reads' | 'routing' | 'admission' | 'reservations'> {
+    Pick<DataServices, 'reads' | 'admission' | 'reservations'> {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly settings: () => LiveNodeOptions;

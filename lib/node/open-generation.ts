@@ -136,7 +136,7 @@ export class OpenGeneration {
       clock: environment.clock,
       file: engine.ackBound,
       wal: engine.wal,
-      groupCommit: this.locks,
+      writes: this.locks,
       writableEpoch,
       awaitsReplicas: () => options.keepsStep() || options.acknowledgements.isInUse,
       onWithdrawn: () => options.acknowledgements.noteChange(),
@@ -145,14 +145,14 @@ export class OpenGeneration {
     const dependencies = {
       store: engine.store,
       table: engine.table,
-      groupCommit: backgroundQueue(this.locks, isWritable),
+      writes: backgroundQueue(this.locks, isWritable),
       clock: environment.clock,
       logger,
       isWritable,
     };
     const expirer = new Expirer({
       ...dependencies,
-      groupCommit: backgroundQueue(this.groupCommit, isWritable),
+      writes: backgroundQueue(this.groupCommit, isWritable),
       expired: metrics.keysExpired,
       onSecond: options.clocks.onSecond,
     });

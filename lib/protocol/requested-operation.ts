@@ -9,7 +9,7 @@ import { type CountRefusal, type Increment, LONGEST_COUNT, incremented } from '.
 import { type JsonObject, kindOf } from './json-document.ts';
 import type { DataOperation, DeleteOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
-import { type Value, isBinary } from './value.ts';
+import type { Value } from './value.ts';
 import { isPageKey } from './pages.ts';
 
 /** A put whose deadline is unknown until it executes, because it has a TTL or keeps the key's deadline. */
@@ -53,22 +53,6 @@ export interface AliasedRequest extends IdempotentRequest {
 
 export function isDerived(operation: RequestedOperation): operation is DerivedOperation {
   return operation.kind !== 'put' && operation.kind !== 'delete';
-}
-
-/** Returns whether this operation can give its key a new expiry time. */
-export function setsDeadline(operation: RequestedOperation): boolean {
-  if (operation.kind === 'put') return operation.expiresAtMs !== undefined;
-  if (operation.kind === 'increment') return (operation.ttlMs ?? operation.windowMs) !== undefined;
-  return (
-    (operation.kind === 'timed-put' || operation.kind === 'touch') &&
-    operation.expiry !== undefined &&
-    operation.expiry !== 'keep'
-  );
-}
-
-/** Returns whether this operation brings a value that is not UTF-8. */
-export function setsBinaryValue(operation: RequestedOperation): boolean {
-  return (operation.kind === 'put' || operation.kind === 'timed-put') && isBinary(operation.value);
 }
 
 /**

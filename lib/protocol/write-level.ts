@@ -58,17 +58,11 @@ export const WRITE_KINDS = {
 
 export type WriteKind = keyof typeof WRITE_KINDS;
 
-/**
- * The lowest write level. It supports only deletes, and puts that have no expiry. A node that reports no
- * level is assumed to be at this level.
- */
+/** The level of plain puts and deletes, and of a node that reports none. */
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
 
-/**
- * Names the features that a node at level `known` lacks, compared with level `needed`.
- * For example, levels 1 and 2 give "keys that expire".
- */
+/** Names the features that a node at level `known` lacks, compared with level `needed`. */
 export function writesBetween(known: number, needed: number): string {
   return Object.values(WRITE_KINDS)
     .filter(({ level }) => level > known && level <= needed)

@@ -38,9 +38,9 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
   const awaited = new AwaitedPositions(host);
   const reads = new ReadService(host, awaited, new TableExports(exports));
   const routing = new WriteRouter(host, awaited);
-  const admission = new WriteAdmission(host);
+  const admission = new WriteAdmission(host, routing);
   const reservations = new KeyReservations(host);
-  const writes = new WriteService(host, routing, reads, admission, reservations);
+  const writes = new WriteService(host, reads, admission, reservations);
   return {
     reads,
     fills: new FillReads(host, reads, routing),

@@ -2,82 +2,95 @@
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
-import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
-import {
-  type RequestedOperation,
-  setsBinaryValue,
-  setsDeadline,
-  putsPage,
-} from '../protocol/requested-operation.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { AckPolicy, AckSettings } from '../write/ack-policy.ts';
+import type { Commit } from '../write/commit-request.ts';
 import type { EngineSource } from './engine-source.ts';
-import type { WriteDurability } from './write-api.ts';
+import type { UnderQuota, WriteDurability } from './write-api.ts';
 import { ackTimeout } from './write-results.ts';
+import type { WriteRouter } from './write-router.ts';
 import type { WriteTarget } from './write-target.ts';
 
 export interface AdmissionHost extends Pick<EngineSource, 'state' | 'engine'> {
   readonly ackPolicy: AckPolicy;
   /** Returns the current settings, which may change while the node runs. */
   readonly settings: () => AckSettings;
-  /** Returns the open storage engine and its group commit queue, or undefined while the node has no data. */
+  /** Returns undefined while the node has no data. */
   readonly target: () => WriteTarget | undefined;
-  /**
-   * Checks that every member is new enough to read log records of the given `kind`:
-   * - `expiry`: a key that expires.
-   * - `answers`: the stored result of a request with an idempotency key.
-   * - `binary`: a value that is not UTF-8.
-   * - `pages`: a page of a large collection.
-   * @throws ShiplogError `outdated-member` if a member is too old.
-   */
-  readonly requireSupport: (kind: 'expiry' | 'answers' | 'binary' | 'pages') => void;
+  /** @throws ShiplogError `outdated-member` unless every member knows pages. */
+  readonly requirePages: () => void;
 }
+
+export interface WriteTerms extends UnderQuota {
+  readonly durability: WriteDurability;
+  readonly putsPages?: boolean;
+  /** Raises the level `memory` to `local`, for a write whose reported progress must be on disk. */
+  readonly awaitsSync?: boolean | undefined;
+  /** The engine from which the caller has read what it writes. */
+  readonly basedOn?: Engine;
+}
+
+export interface AdmittedWrite {
+  readonly target: WriteTarget;
+  readonly level: AckLevel;
+  readonly quota: Commit['quota'];
+}
+
+type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
 
 export class WriteAdmission {
   readonly #host: AdmissionHost;
+  readonly #role: RoleSettling;
 
-  constructor(host: AdmissionHost) {
+  constructor(host: AdmissionHost, role: RoleSettling) {
     this.#host = host;
+    this.#role = role;
   }
 
-  /**
-   * Returns how durable a write must be before it is acknowledged. Does not check that the cluster has enough
-   * replicas for that.
-   */
+  /** Returns the ack level of a write, without checking that the cluster can provide it. */
   levelOf({ ack }: WriteDurability): AckLevel {
     return this.#host.ackPolicy.levelOf(ack, this.#host.settings());
   }
 
-  /**
-   * Returns the storage engine and group commit queue, if this node may write these operations.
-   * @throws ShiplogError `not-primary` if this node is not the primary.
-   * @throws ShiplogError `outdated-member` if a member's version is too old to read the operations.
-   */
-  writable(operations: readonly RequestedOperation[], request: IdempotentRequest | undefined): WriteTarget {
+  /** @throws ShiplogError `not-primary`. */
+  target(): WriteTarget {
     const target = this.#host.target();
     if (this.#host.state() !== 'primary' || target === undefined) {
       throw new ShiplogError('not-primary', 'this node is not the primary');
     }
-    if (operations.some(setsDeadline)) this.#host.requireSupport('expiry');
-    if (request !== undefined) this.#host.requireSupport('answers');
-    if (operations.some(setsBinaryValue)) this.#host.requireSupport('binary');
-    if (operations.some(putsPage)) this.#host.requireSupport('pages');
     return target;
   }
 
   /**
-   * Returns the ack level for an import, a range delete or an undo, and throws if the cluster cannot provide
-   * that level. The progress that these operations report must be on disk, so `memory` is raised to `local`.
+   * Runs `act` once a change of the primary is over. Without one, it runs at once, so writes keep their order.
+   * @throws ShiplogError `not-primary`.
    */
-  admitSynced({ ack }: WriteDurability): AckLevel {
-    return this.admit((ack ?? this.#host.settings().ackDefault) === 'memory' ? 'local' : ack);
+  onPrimary<Result>(act: (target: WriteTarget) => Result | Promise<Result>): Promise<Result> {
+    if (this.#role.isPrimaryChanging) return this.#role.untilRoleSettled().then(() => act(this.target()));
+    return new Promise((resolve) => resolve(act(this.target())));
   }
 
-  /** Returns the ack level for a write that is about to be queued. It throws as `AckPolicy.admit` does. */
-  admit(requested: AckLevel | undefined): AckLevel {
-    const level = this.#host.ackPolicy.admit(requested, this.#host.settings());
-    if (level === 'memory' || level === 'local') this.#host.target()?.ackBoundKeeper.noteLocalWrite();
-    return level;
+  /**
+   * Admits a write, which the caller must queue before it yields.
+   * @throws ShiplogError `not-primary`, `outdated-member`, or an error of `AckPolicy.admit`.
+   */
+  admit({ durability: { ack }, quotaName, putsPages, awaitsSync, basedOn }: WriteTerms): AdmittedWrite {
+    const target = this.target();
+    if (putsPages === true) this.#host.requirePages();
+    if (basedOn !== undefined && basedOn !== target.engine) {
+      throw new ShiplogError('not-primary', 'this node replaced its data with a snapshot during the request');
+    }
+    const settings = this.#host.settings();
+    const isRaised = awaitsSync === true && (ack ?? settings.ackDefault) === 'memory';
+    const level = this.#host.ackPolicy.admit(isRaised ? 'local' : ack, settings);
+    if (level === 'memory' || level === 'local') target.ackBoundKeeper.noteLocalWrite();
+    return { target, level, quota: target.quotas.usageOf(quotaName) };
+  }
+
+  /** Admits a write of the fast paths, which is synced, puts no page, and allocates nothing here. */
+  admitPlain(target: WriteTarget, level: AckLevel, { ack }: WriteDurability): void {
+    if (level === 'local') target.ackBoundKeeper.noteLocalWrite();
+    else this.#host.ackPolicy.admit(ack, this.#host.settings());
   }
 
   /**

@@ -42,12 +42,6 @@ export interface Writes {
   /** Names the cache for which a recent write has waited. `sinceMs` is the monotonic time of its arrival. */
   invalidationWaitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined;
 
-  /**
-   * Returns whether idempotency keys may be stored under ordered ids (see http/request/request-ids.ts). This
-   * is false while a member runs a release that could not find those ids after its promotion.
-   */
-  mayOrderRequestIds(): boolean;
-
   /** Keeps pages from being deleted until their root follows. @throws ShiplogError `not-primary`. */
   holdPages(): PageHold;
 

@@ -15,7 +15,6 @@ import type {
 import { Forwarding } from '../cluster/forwarding/forwarding.ts';
 import { RepeatedForward } from '../cluster/forwarding/repeated-forward.ts';
 import { WriteIntake } from '../cluster/forwarding/write-intake.ts';
-import { refuseUnknownTo } from '../cluster/membership/known-writes.ts';
 import type { Member } from '../cluster/membership/member-list.ts';
 import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { isChanging, UNPROVEN } from '../cluster/role-machine.ts';
@@ -189,12 +188,6 @@ export class WriteRouter implements WriteRouting {
     const ackTimeoutMs = level === 'memory' || level === 'local' ? 0 : (timeoutMs ?? LIMITS.ackTimeoutMs);
     const totalMs = live.forwardTimeoutMs + ackTimeoutMs;
     const isIdempotent = write.headers['idempotency-key'] !== undefined;
-    try {
-      if (isIdempotent) refuseUnknownTo(this.#primary(), 'answers');
-      if (write.hasBinaryValue === true) refuseUnknownTo(this.#primary(), 'binary');
-    } catch (error) {
-      return listener.onFailed(error);
-    }
     if (!isIdempotent) return this.#forwarding.forward(primaryUrl, write, totalMs, listener);
     const { clock } = this.#host;
     const send = (url: string, timeoutMs: number, attempt: ForwardListener): void =>

@@ -21,7 +21,7 @@ import {
   valueOfRange,
   hasPagePut,
 } from '../protocol/operation-codec.ts';
-import type { RequestedOperation } from '../protocol/requested-operation.ts';
+import { type RequestedOperation, putsPage } from '../protocol/requested-operation.ts';
 import { isPageKeyAt } from '../protocol/pages.ts';
 import type { WriteKind } from '../protocol/write-level.ts';
 import type { Engine } from '../storage/engine.ts';
@@ -64,7 +64,6 @@ import {
   resultOf,
 } from './write-results.ts';
 import type { AdmissionHost, WriteAdmission } from './write-admission.ts';
-import type { WriteRouter } from './write-router.ts';
 import type { WriteTarget } from './write-target.ts';
 
 export interface WriteHost extends AdmissionHost, ReservationHost, Pick<Environment, 'clock'> {
@@ -72,27 +71,22 @@ export interface WriteHost extends AdmissionHost, ReservationHost, Pick<Environm
   readonly isSupported: (kind: WriteKind) => boolean;
 }
 
-type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
-
 /** `untilBacklogApplied` waits at most this long, which is below the idle timeout of an import's client. */
 const BACKLOG_WAIT_MS_MAX = 30_000;
 
 export class WriteService implements Writes {
   readonly #host: WriteHost;
-  readonly #role: RoleSettling;
   readonly #reads: Pick<ReadService, 'appliedEngine'>;
   readonly #reservingBatches: ReservingBatches;
   readonly #admission: WriteAdmission;
 
   constructor(
     host: WriteHost,
-    role: RoleSettling,
     reads: Pick<ReadService, 'appliedEngine' | 'read'>,
     admission: WriteAdmission,
     reservations: KeyReservations,
   ) {
     this.#host = host;
-    this.#role = role;
     this.#reads = reads;
     this.#admission = admission;
     this.#reservingBatches = new ReservingBatches(host, reads, reservations);
@@ -103,8 +97,10 @@ export class WriteService implements Writes {
       case 'plain-set':
         return this.#executePlainSet(write);
       case 'single':
-        if (this.#isLocal(write.durability)) return this.#executeSingleLocally(write);
-        return void this.#executeSingle(write).then(write.onResult, write.onFailed);
+        if (this.#isLocal(write)) return this.#executeSingleLocally(write);
+        return void this.#admission
+          .onPrimary(() => this.#executeSingle(write))
+          .then(write.onResult, write.onFailed);
       case 'batch':
         return void this.#executeWithReservation(write).then(write.onResult, write.onFailed);
       default:
@@ -155,10 +151,6 @@ export class WriteService implements Writes {
     return target;
   }
 
-  mayOrderRequestIds(): boolean {
-    return this.#host.isSupported('orderedIds');
-  }
-
   #executePlainSet(write: PlainSet): void {
     const host = this.#host;
     const target = host.target();
@@ -167,26 +159,23 @@ export class WriteService implements Writes {
       host.state() !== 'primary' ||
       target === undefined ||
       level === 'memory' ||
+      isPageKeyAt(write.key.bytes, write.key.start, write.key.end) ||
       (this.#mayFill(write.durability) && target.fillRules.boundOf(textOf(write.key)) !== undefined) ||
       (write.quotaName !== undefined && target.quotas.usageOf(write.quotaName)?.isReached === true)
     ) {
       return this.execute(singleWriteOf(write));
     }
     try {
-      if (write.ttlMs !== undefined) host.requireSupport('expiry');
-      if (write.request !== undefined) host.requireSupport('answers');
-      if (write.value.isBinary === true) host.requireSupport('binary');
-      if (isPageKeyAt(write.key.bytes, write.key.start, write.key.end)) host.requireSupport('pages');
-      if (level !== 'local') host.ackPolicy.admit(write.durability.ack, host.settings());
+      this.#admission.admitPlain(target, level, write.durability);
     } catch (error) {
       return write.listener.onFailed(error);
     }
-    if (level === 'local') target.ackBoundKeeper.noteLocalWrite();
     target.locks.execute(level === 'local' ? write : new ReplicatedSet(host, level, write));
   }
 
-  #isLocal(durability: WriteDurability): boolean {
+  #isLocal({ operation, durability }: SingleWrite): boolean {
     return (
+      !putsPage(operation) &&
       this.#host.state() === 'primary' &&
       this.#admission.levelOf(durability) === 'local' &&
       !this.#mayFill(durability)
@@ -194,10 +183,19 @@ export class WriteService implements Writes {
   }
 
   /** Needs no promises, which makes a lone node's counters a few percent faster. */
-  #executeSingleLocally({ operation, condition, request, quotaName, onResult, onFailed }: SingleWrite): void {
+  #executeSingleLocally({
+    operation,
+    condition,
+    durability,
+    request,
+    quotaName,
+    onResult,
+    onFailed,
+  }: SingleWrite): void {
     try {
-      const { engine, locks, quotas, ackBoundKeeper } = this.#admission.writable([operation], request);
-      ackBoundKeeper.noteLocalWrite();
+      const target = this.#admission.target();
+      const { engine, locks, quotas } = target;
+      this.#admission.admitPlain(target, 'local', durability);
       locks.execute({
         kind: 'operations',
         operations: [{ operation, condition: commitCondition(condition, operation.key, engine) }],
@@ -223,9 +221,12 @@ export class WriteService implements Writes {
     request,
     quotaName,
   }: SingleWrite): Promise<WriteResult> {
-    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    const { engine, locks, quotas, fillRules } = this.#admission.writable([operation], request);
-    const level = this.#admission.admit(durability.ack);
+    const { target, level, quota } = this.#admission.admit({
+      durability,
+      quotaName,
+      putsPages: putsPage(operation),
+    });
+    const { engine, locks, fillRules } = target;
     const operations = [{ operation, condition: commitCondition(condition, operation.key, engine) }];
     const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
       locks.execute({
@@ -235,7 +236,7 @@ export class WriteService implements Writes {
         awaitsSync: level !== 'memory',
         fill: this.#mayFill(durability) ? fillRules.fillOf(operations, request) : undefined,
         request,
-        quota: quotas.usageOf(quotaName),
+        quota,
         onResult,
         onFailed,
       }),
@@ -254,24 +255,24 @@ export class WriteService implements Writes {
     );
   }
 
-  async #executeBatch(
+  #executeBatch(batch: Batch, onWritten?: () => void): Promise<BatchResult> {
+    const commit = (): Promise<BatchResult> =>
+      this.#admission.onPrimary(() => this.#commitBatch(batch, onWritten));
+    // Imports (the only batches with `awaitsSync`) wait here while storage is behind. In the queue, they
+    // would hold up other clients' writes.
+    const throttled = batch.awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
+    return throttled === undefined ? commit() : throttled.then(commit);
+  }
+
+  async #commitBatch(
     { writes: batch, durability, awaitsSync, request, quotaName, keyReservation, hooks }: Batch,
     onWritten?: () => void,
   ): Promise<BatchResult> {
-    // Imports (the only batches with `awaitsSync`) wait here while storage is behind. In the queue, they
-    // would hold up other clients' writes.
-    const throttled = awaitsSync ? this.#host.engine()?.throttle.waitForBulk() : undefined;
-    if (throttled !== undefined) await throttled;
-    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const writes = 'payload' in batch ? [] : batch;
-    const { engine, locks, quotas, fillRules } = this.#admission.writable(
-      writes.map((write) => write.operation),
-      request,
-    );
-    if ('payload' in batch && hasPagePut(batch.payload)) this.#host.requireSupport('pages');
-    const level = awaitsSync
-      ? this.#admission.admitSynced(durability)
-      : this.#admission.admit(durability.ack);
+    const putsPages =
+      'payload' in batch ? hasPagePut(batch.payload) : batch.some(({ operation }) => putsPage(operation));
+    const { target, level, quota } = this.#admission.admit({ durability, quotaName, putsPages, awaitsSync });
+    const { engine, locks, fillRules } = target;
     const inClusterTime = operationTranslator(engine);
     const operations = writes.map(({ operation, condition }) => ({
       operation: inClusterTime(operation),
@@ -286,7 +287,7 @@ export class WriteService implements Writes {
         isBatch: true,
         awaitsSync: level !== 'memory',
         request,
-        quota: quotas.usageOf(quotaName),
+        quota,
         fill,
         failsForGood: keyReservation && ((index: number) => failsForGood(writes[index]!.condition)),
         onResult,
@@ -324,8 +325,7 @@ export class WriteService implements Writes {
     if (this.hasFills) await this.untilFlushed();
     const engine = await this.#reads.appliedEngine();
     // A node that is no longer the primary may lack keys of the range, and must not report it as empty.
-    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    this.#admission.writable([], undefined);
+    await this.#admission.onPrimary(() => {});
     const removals = deleteKeys(
       {
         listed: listedOf(engine),
@@ -362,20 +362,21 @@ export class WriteService implements Writes {
    * Writes keys that the caller has looked up in the engine `scanned`, except those that have changed since.
    * @throws ShiplogError with the codes of `execute`.
    */
-  async executeGuarded(
+  executeGuarded(
     scanned: Engine,
     { quotaName, ...writes }: Pick<GuardedCommit, 'operations' | 'shouldWrite'> & UnderQuota,
     durability: WriteDurability,
   ): Promise<GuardedOutcome> {
-    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    const { engine, locks, quotas } = this.#admission.writable(writes.operations, undefined);
-    if (engine !== scanned) {
-      throw new ShiplogError('not-primary', 'this node replaced its data with a snapshot during the request');
-    }
-    const level = this.#admission.admitSynced(durability);
-    const outcome = await commitGuarded(locks, { ...writes, quota: quotas.usageOf(quotaName) });
-    if (outcome.endLsn !== null) await this.#admission.acknowledged(outcome.endLsn, level, durability, true);
-    return outcome;
+    const putsPages = writes.operations.some(putsPage);
+    return this.#admission.onPrimary(async () => {
+      const terms = { durability, quotaName, putsPages, awaitsSync: true, basedOn: scanned };
+      const { target, level, quota } = this.#admission.admit(terms);
+      const outcome = await commitGuarded(target.locks, { ...writes, quota });
+      if (outcome.endLsn !== null) {
+        await this.#admission.acknowledged(outcome.endLsn, level, durability, true);
+      }
+      return outcome;
+    });
   }
 
   /**
@@ -384,14 +385,10 @@ export class WriteService implements Writes {
    * @throws ShiplogError with the codes of `execute`.
    */
   async acknowledgeUnchanged(scanned: Engine, durability: WriteDurability): Promise<void> {
-    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
-    this.#admission.writable([], undefined);
-    await this.#admission.acknowledged(
-      scanned.visibleLsn,
-      this.#admission.admitSynced(durability),
-      durability,
-      false,
+    const { level } = await this.#admission.onPrimary(() =>
+      this.#admission.admit({ durability, awaitsSync: true }),
     );
+    await this.#admission.acknowledged(scanned.visibleLsn, level, durability, false);
   }
 
   #mayFill({ mayFill }: WriteDurability): boolean {
@@ -399,7 +396,7 @@ export class WriteService implements Writes {
   }
 }
 
-/** The general form is needed at `ack=memory`, for a fill, above a quota, and while the primary changes. */
+/** The general form is needed at `ack=memory`, for a fill or a page, above a quota, and while the primary changes. */
 function singleWriteOf({
   key,
   value,

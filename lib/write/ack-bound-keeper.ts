@@ -20,7 +20,7 @@ export interface AckBoundKeeperOptions {
   readonly clock: Clock;
   readonly file: AckBoundFile;
   readonly wal: Pick<Wal, 'end'>;
-  readonly groupCommit: Pick<GroupCommit, 'whenFlushed'>;
+  readonly writes: Pick<GroupCommit, 'whenFlushed'>;
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
   /** Returns true if writes normally wait for a replica. Otherwise the next one would withdraw the bound. */
@@ -118,10 +118,10 @@ export class AckBoundKeeper {
 
   /** Queued writes may need no replica, so the bound begins only after they are logged. */
   #setAfterQueuedWrites({ id: epochId }: EpochRef): void {
-    const { clock, file, wal, groupCommit, writableEpoch } = this.#options;
+    const { clock, file, wal, writes, writableEpoch } = this.#options;
     const nextChangeMs = this.#nextChangeMs;
     this.#isSetting = true;
-    groupCommit.whenFlushed(() => {
+    writes.whenFlushed(() => {
       this.#isSetting = false;
       const isDisturbed = this.#owedPauseMs > 0 || this.#nextChangeMs !== nextChangeMs;
       if (isDisturbed || writableEpoch()?.id !== epochId) return;

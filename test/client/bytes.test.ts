@@ -6,7 +6,6 @@ import { ShiplogClient, openAccess } from '../../lib/client/node-index.ts';
 import { openReplica } from '../../lib/embedded/open-replica.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
-import { type Fetch, inOrder, problem } from './fake-fetch.ts';
 
 const EVERY_BYTE = Uint8Array.from({ length: 256 }, (_, byte) => byte);
 const BINARY = Uint8Array.of(0xff, 0x00);
@@ -63,8 +62,7 @@ describe('the client, with values that are bytes,', () => {
     await Promise.all(values.map((value, index) => db.set(`byte/${index}`, value)));
     const keys = [...values.map((_, index) => `byte/${index}`), 'missing'];
     expect(await Promise.all(keys.map((key) => db.getBytes(key)))).to.deep.equal([...values, undefined]);
-    // Text and binary values go in one batch each.
-    expect(paths).to.deep.equal(['/batch', '/batch', '/mget']);
+    expect(paths).to.deep.equal(['/batch', '/mget']);
   });
 
   it('writes the bytes as they were at the call, also those of another realm', async () => {
@@ -144,44 +142,5 @@ describe('the client, with values that are bytes,', () => {
     const laterTurn = new Promise((resolve) => setImmediate(resolve, 'a later turn'));
     expect(await Promise.race([own.getBytes('embedded'), laterTurn])).to.deep.equal(BINARY);
     expect(await rejectionOf(own.get('embedded'))).to.include({ code: 'binary-value' });
-  });
-
-  describe('and a node that knows only text,', () => {
-    const older: Fetch = async (url, init) => {
-      if (url.includes('bytes=')) return problem(400, 'unknown-parameter');
-      if (init.body instanceof Uint8Array) return problem(400, 'bad-utf8');
-      const hasBase64 = typeof init.body === 'string' && init.body.includes('"base64"');
-      return hasBase64 ? problem(400, 'bad-request') : fetch(url, init);
-    };
-
-    it('reads and writes UTF-8 as bytes, and fails only the write of a binary value', async () => {
-      const old = connect(node.url, { fetch: older });
-      const value = utf8('ä');
-      const [refusal] = await Promise.all([rejectionOf(old.set('old/c', BINARY)), old.set('old/a', value)]);
-      expect(refusal).to.include({ code: 'bad-utf8' });
-      expect(String(refusal)).to.include('upgrade it');
-      await old.batch([{ set: 'old/b', value }]);
-      expect(await Promise.all([old.getBytes('old/a'), old.getBytes('old/b')])).to.deep.equal([value, value]);
-      for (const all of [
-        old.listBytes({ prefix: 'old/' }),
-        old.watchBytes({ prefix: 'old/', initial: true }),
-      ]) {
-        expect((await take<{ value?: unknown }>(all, 2)).map((each) => each.value)).to.deep.equal([
-          value,
-          value,
-        ]);
-      }
-    });
-
-    it('asks for bytes again if a watch has gone on at a newer node', async () => {
-      const { position: after } = await db.set('moved', 'text');
-      await db.set('moved', BINARY);
-      const onceOlder = inOrder(problem(400, 'unknown-parameter'));
-      const moving = connect(node.url, {
-        fetch: (url, init) => (onceOlder.count === 0 ? onceOlder : fetch)(url, init),
-      });
-      const [change] = await take(moving.watchBytes({ key: 'moved', after: after! }), 1);
-      expect(change!.value).to.deep.equal(BINARY);
-    });
   });
 });

@@ -1,17 +1,8 @@
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { type Client, PreconditionFailed, connect } from '../../lib/client/index.ts';
-import { RUNTIME_TIMERS } from '../../lib/client/time/timers.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import type { Fetch } from './fake-fetch.ts';
-
-/** Returns the response of release 0.12 to a batch with a touch. */
-function unknownOperation(): Response {
-  const detail =
-    'operations[0] has none of set, del and incr, ' +
-    'expected {"set":"key","value":"text"}, {"del":"key"} or {"incr":"key","by":1}';
-  return Response.json({ code: 'bad-request', detail }, { status: 400 });
-}
 
 describe('the touches of the client', () => {
   let cluster: TestCluster;
@@ -117,34 +108,5 @@ describe('the touches of the client', () => {
     ]);
     expect(results.map(({ outcome }) => outcome)).to.deep.equal(['written', 'written', 'absent']);
     await expectExpiring(['mixed']);
-  });
-
-  describe('at a node of an earlier release', () => {
-    const { monotonicMs } = RUNTIME_TIMERS;
-
-    beforeEach(() => {
-      send = async (url, init) => (url.endsWith('/batch') ? unknownOperation() : fetch(url, init));
-    });
-    afterEach(() => {
-      RUNTIME_TIMERS.monotonicMs = monotonicMs;
-    });
-
-    it('go singly after one refusal', async () => {
-      const keys = await stored('singly', 9);
-      for (let round = 0; round < 2; round += 1) {
-        expect(await touchAll(['missing', ...keys])).to.deep.equal([false, ...keys.map(() => true)]);
-      }
-      expect(routes).to.deep.equal(['batch', ...Array.from({ length: 20 }, () => 'touch')]);
-      await expectExpiring(keys);
-    });
-
-    it('share a request again a minute later, if the node has been upgraded', async () => {
-      const keys = await stored('upgraded', 2);
-      await touchAll(keys);
-      send = fetch;
-      RUNTIME_TIMERS.monotonicMs = () => monotonicMs() + 60_000;
-      await touchAll(keys);
-      expect(routes).to.deep.equal(['batch', 'touch', 'touch', 'batch']);
-    });
   });
 });

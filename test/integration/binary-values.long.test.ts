@@ -1,14 +1,13 @@
-/** Binary values through the life of a cluster of real processes, and beside a release that knows only text. */
+/** Binary values through the life of a cluster of real processes, and for a client that knows only text. */
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
 import type * as ClientModule from '../../lib/client/index.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
-import { ByteCalls, linesIn } from '../support/byte-calls.ts';
+import { ByteCalls } from '../support/byte-calls.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { freezePrimary } from '../support/freeze-primary.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
-import { LAUNCHER } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
 
 /** An image of one orange pixel. */
@@ -98,41 +97,6 @@ describe('binary values in a real cluster', () => {
         skipNaming(this, `needs commit ${TEXT_ONLY.commit}, which a shallow clone lacks`);
       }
       program = checkOut(TEXT_ONLY, join(cluster.directory, 'earlier'));
-    });
-
-    it('are refused until the last member is upgraded', async () => {
-      const fresh = await cluster.start('new');
-      const old = await cluster.start('old', { follow: fresh.url }, program);
-      const node = new ByteCalls(fresh);
-      await eventually(async () => (await node.send('PUT', '/set/k?ack=1', { body: 'text' })).status === 200);
-      const base64 = PNG.toString('base64');
-      const writes = [
-        ['/set/k', PNG],
-        ['/set/k?ack=memory', PNG],
-        ['/set/k?ttl=keep', PNG],
-        ['/batch', JSON.stringify({ operations: [{ set: 'k', base64 }] })],
-      ] as const;
-      const expectRefusals = async (more: readonly (readonly [string, string])[]): Promise<void> => {
-        for (const [target, body] of [...writes, ...more]) {
-          const problem = linesIn(await node.send('POST', target, { body })).at(-1);
-          expect(problem, target).to.include({ code: 'outdated-member' });
-        }
-        expect([await fresh.get('k'), await old.get('k')]).to.deep.equal(['text', 'text']);
-      };
-      await expectRefusals([['/import', JSON.stringify({ key: 'k', base64 })]]);
-
-      // Now the new node forwards the writes to the old one.
-      await eventually(() => old.promote());
-      await eventually(async () => (await node.send('PUT', '/set/k?ack=1', { body: 'text' })).status === 200);
-      await expectRefusals([]);
-
-      await eventually(() => fresh.promote());
-      await old.stop();
-      old.program = LAUNCHER;
-      await old.restart();
-      await eventually(async () => (await node.send('PUT', '/set/k?ack=1', { body: PNG })).status === 200);
-      await old.caughtUpWith(fresh);
-      expect(await new ByteCalls(old).get('k')).to.deep.equal(PNG);
     });
 
     it('make a list of its client fail, which would otherwise lack the value', async () => {

@@ -4,6 +4,7 @@ import Database from 'better-sqlite3';
 import { requestIdsOf } from '../../lib/http/request/request-ids.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
+import { LAUNCHER } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
 
 /** This release looks up idempotency keys only by their hash. */
@@ -53,25 +54,21 @@ describe('a set with an idempotency key that ends in a count', () => {
 
     const together = await Promise.all(Array.from({ length: 20 }, () => set(primary, 'j', 'client-2')));
     expect(together.filter((answer) => !answer.endsWith('again'))).to.have.length(1);
-    expect(await storedIdsOf(primary)).to.include(requestIdsOf('client-1', 'ordered').requestId);
+    expect(await storedIdsOf(primary)).to.include(requestIdsOf('client-1').requestId);
   });
 
-  it('is recognized by both releases while the cluster has a member of an earlier one', async function () {
+  it('is recognized in the data of a release that stored it under its hash', async function () {
     if (!isInHistory(EARLIER)) {
       skipNaming(this, `needs commit ${EARLIER.commit}, which a shallow clone lacks`);
     }
-    const old = await cluster.start('old', {}, checkOut(EARLIER, join(cluster.directory, 'earlier')));
-    const fresh = await cluster.start('new', { follow: old.url });
-    await eventually(async () => (await set(old, 'ready?ack=1', 'ready')).startsWith('200'));
+    const node = await cluster.start('node', {}, checkOut(EARLIER, join(cluster.directory, 'earlier')));
     const paths = ['plain', 'timed?ttl=1h'];
-    const byOld = [await set(old, paths[0]!, 'client-1'), await set(old, paths[1]!, 'client-2')];
+    const byOld = [await set(node, paths[0]!, 'client-1'), await set(node, paths[1]!, 'client-2')];
 
-    await eventually(() => fresh.promote());
-    expect(await set(fresh, paths[0]!, 'client-1')).to.equal(`${byOld[0]} again`);
-    expect(await set(fresh, paths[1]!, 'client-2')).to.equal(`${byOld[1]} again`);
-    const byNew = await set(fresh, 'later', 'client-3');
-
-    await eventually(() => old.promote());
-    expect(await set(old, 'later', 'client-3')).to.equal(`${byNew} again`);
+    await node.stop();
+    node.program = LAUNCHER;
+    await node.restart();
+    expect(await set(node, paths[0]!, 'client-1')).to.equal(`${byOld[0]} again`);
+    expect(await set(node, paths[1]!, 'client-2')).to.equal(`${byOld[1]} again`);
   });
 });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { Node } from '../../lib/node/node.ts';
 import type { TransportHandler } from '../../lib/env/network/transport.ts';
 import { rangeOf } from '../../lib/http/answer/json-value.ts';
+import { pageKeyOf } from '../../lib/protocol/pages.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 import { executeBatch } from '../../lib/services/write-api.ts';
@@ -24,27 +25,44 @@ function clusterWith(older: Set<string>, headers: Readonly<Record<string, string
 
 const EXPIRING = { kind: 'put', key: 'session', value: 'ann', expiresAtMs: 4e12 } as const;
 const BINARY_PUT = { kind: 'put', key: 'image', value: BINARY } as const;
+const PAGE = { kind: 'put', key: pageKeyOf('hash', '0'.repeat(32)), value: 'members' } as const;
 const RELEASE_0_16 = { 'shiplog-write-level': '4' };
+const RELEASE_0_30 = { 'shiplog-write-level': '7' };
 
 describe('a cluster with members of earlier releases', () => {
-  it('takes no write that expires until they are upgraded, and says which one is missing', async () => {
+  it('takes no page until they are upgraded, and says which one is missing', async () => {
     const older = new Set(['b']);
-    const cluster = clusterWith(older);
+    const cluster = clusterWith(older, RELEASE_0_30);
     const a = cluster.machine('a');
     await a.start();
     const b = cluster.machine('b', { follow: a.url });
     await b.start();
     await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
-    expect(await rejectionOf(cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {})))).to.include({
-      code: 'outdated-member',
-      message: 'the member b runs an earlier release, which does not know keys that expire: upgrade it first',
-    });
-    expect(
-      await rejectionOf(
-        cluster.clock.until(executeBatch(a.node.writes, [{ operation: EXPIRING, condition: {} }])),
-      ),
-    ).to.include({ code: 'outdated-member' });
-    expect(a.get('session')).to.equal(undefined);
+    const { writes } = a.node;
+    const plainSet = (): Promise<unknown> =>
+      new Promise((resolve, onFailed) =>
+        writes.execute({
+          kind: 'plain-set',
+          key: rangeOf(PAGE.key),
+          value: rangeOf(PAGE.value),
+          ttlMs: undefined,
+          durability: {},
+          listener: { onSynced: resolve, onResult: resolve, onFailed },
+        }),
+      );
+    for (const write of [
+      plainSet,
+      () => executeSingle(writes, PAGE, {}),
+      () => executeSingle(writes, { ...PAGE, kind: 'timed-put', expiry: 'keep' }, {}),
+      () => executeBatch(writes, [{ operation: PAGE, condition: {} }]),
+    ]) {
+      expect(await rejectionOf(cluster.clock.until<unknown>(write()))).to.include({
+        code: 'outdated-member',
+        message:
+          'the member b runs an earlier release, which does not know large collections in pages: upgrade it first',
+      });
+    }
+    expect(a.get(PAGE.key)).to.equal(undefined);
     await cluster.clock.until(a.put('plain', '1'));
 
     await b.stop();
@@ -53,41 +71,8 @@ describe('a cluster with members of earlier releases', () => {
     await cluster.clock.untilTrue(
       () => b.node.report.health().ok && a.node.report.status().followers.some(({ connected }) => connected),
     );
-    await cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {}));
-    await cluster.clock.untilTrue(() => b.get('session') === 'ann');
-    await cluster.stopAll();
-  });
-
-  it('takes no binary value until they are upgraded, on any path', async () => {
-    const cluster = clusterWith(new Set(['b']), RELEASE_0_16);
-    const a = cluster.machine('a');
-    await a.start();
-    await cluster.machine('b', { follow: a.url }).start();
-    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
-    const { writes } = a.node;
-    const plainSet = (): Promise<unknown> =>
-      new Promise((resolve, onFailed) =>
-        writes.execute({
-          kind: 'plain-set',
-          key: rangeOf('image'),
-          value: { ...rangeOf(BINARY), isBinary: true },
-          ttlMs: undefined,
-          durability: {},
-          listener: { onSynced: resolve, onResult: resolve, onFailed },
-        }),
-      );
-    for (const write of [
-      plainSet,
-      () => executeSingle(writes, BINARY_PUT, {}),
-      () => executeSingle(writes, { ...BINARY_PUT, kind: 'timed-put', expiry: 'keep' }, {}),
-      () => executeBatch(writes, [{ operation: BINARY_PUT, condition: {} }]),
-    ]) {
-      expect(await rejectionOf(cluster.clock.until<unknown>(write()))).to.include({
-        code: 'outdated-member',
-        message: 'the member b runs an earlier release, which does not know binary values: upgrade it first',
-      });
-    }
-    expect(a.get('image')).to.equal(undefined);
+    await cluster.clock.until(executeSingle(writes, PAGE, {}));
+    await cluster.clock.untilTrue(() => b.get(PAGE.key) === PAGE.value);
     await cluster.stopAll();
   });
 
@@ -124,7 +109,7 @@ describe('a cluster with members of earlier releases', () => {
     await b.stop();
     await a.stop();
     await a.start();
-    await cluster.clock.until(executeSingle(a.node.writes, EXPIRING, {}));
+    await cluster.clock.until(executeSingle(a.node.writes, PAGE, {}));
     await cluster.stopAll();
   });
 

@@ -40,6 +40,6 @@ export function executeBy(
       const { etag = '', 'shiplog-ack': ack } = response.headers;
       const position = parsePosition(etag.replaceAll('"', ''));
       if (position === undefined || ack !== 'local') sender.onAnswer(response);
-      else sender.onPut(position, () => response);
+      else sender.onPut(position);
     });
 }

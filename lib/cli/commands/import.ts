@@ -301,19 +301,12 @@ interface ImportFailure {
   readonly unit: ImportUnit;
 }
 
-/** Nodes up to 0.16 refuse a binary value with this text. Their error has no code of its own. */
-const BASE64_UNKNOWN = 'has the field "base64", expected key, value';
-
 /** Returns the advice for a failed import: what to correct, and which command continues the import. */
 function nextStep(failure: ImportFailure, file: string, options: ImportOptions): string {
   const { error, isOfSource, account, unit } = failure;
   const { lines, line } = account;
   if (isShiplogError(error, 'export-incomplete')) {
     return 'keys may be missing: make the export again, and import that one';
-  }
-  if (messageOf(error).includes(BASE64_UNKNOWN)) {
-    const upgrade = 'the node stores only text: upgrade the cluster to Shiplog 0.17 or later';
-    return `${upgrade}, then go on with: ${commandFor(file, options, lines)}`;
   }
   // If the node refused a line, tell the user to correct it. Do so even if the command also failed to read
   // the rest of the file, because the refused line may be the earlier problem.

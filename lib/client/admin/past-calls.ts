@@ -1,7 +1,5 @@
 /** The calls that look into a cluster's past: `POST /undo` and `GET /history/KEY`. Both stream lines of JSON. */
 import * as v from 'valibot';
-import { CodedError } from '../../base/coded-error.ts';
-import { isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { WHOLE_NUMBER } from '../../base/schema.ts';
 import type { Transport } from '../../env/network/transport.ts';
@@ -11,10 +9,8 @@ import type { HistoryLine } from '../../protocol/history-document.ts';
 import { UNDO_OUTCOMES, type UndoLine } from '../../protocol/undo-document.ts';
 import { isBase64 } from '../../protocol/value.ts';
 import type { KeysRange } from '../call-types.ts';
-import { askingForBytes } from '../calls/bytes.ts';
 import { queryOf } from '../calls/calls.ts';
 import { protocolError, unexpected } from '../errors.ts';
-import type { HttpRequest } from '../request/channel.ts';
 import { Exchange } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
 import { transportChannel } from './transport-channel.ts';
@@ -113,9 +109,9 @@ async function* linesOf<Line extends { readonly type: string }>(
   schemas: Readonly<Record<Line['type'], v.GenericSchema>>,
   signal?: AbortSignal,
 ): AsyncGenerator<Line, void> {
-  const exchange = await askingForBytes((bytes) =>
-    send(node, { method, target: path + queryOf({ ...parameters, bytes }) }, signal),
-  );
+  const limits = { headMs: SILENCE_MS_MAX, idleMs: SILENCE_MS_MAX, signal };
+  const exchange = new Exchange(transportChannel(node.transport, node.clock), node.url, limits);
+  await exchange.sendExpectingOk({ method, target: path + queryOf({ ...parameters, bytes: 'base64' }) });
   for await (const document of jsonLines(exchange.chunks(), LIMITS.importLineBytesMax)) {
     const type = String((document as Partial<Line> | null)?.type) as Line['type'];
     // An unknown type is no error, because a later release may add lines.
@@ -125,19 +121,4 @@ async function* linesOf<Line extends { readonly type: string }>(
     if (type === 'done' || type === 'failed') return;
   }
   throw protocolError('the answer ended too early');
-}
-
-async function send(
-  { transport, clock, url }: NodeConnection,
-  request: HttpRequest,
-  signal: AbortSignal | undefined,
-): Promise<Exchange> {
-  const limits = { headMs: SILENCE_MS_MAX, idleMs: SILENCE_MS_MAX, signal };
-  const exchange = new Exchange(transportChannel(transport, clock), url, limits);
-  await exchange.sendExpectingOk(request).catch((error: unknown) => {
-    if (!isShiplogError(error, 'no-such-route')) throw error;
-    const message = `${exchange.url} has no undo and no history: upgrade it to Shiplog 0.16 or later`;
-    throw new CodedError(error.code, message, { status: error.status, cause: error });
-  });
-  return exchange;
 }

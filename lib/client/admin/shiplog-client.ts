@@ -27,7 +27,7 @@ import type {
   Written,
 } from '../call-types.ts';
 import { type Signatures, guard } from '../calls/arguments.ts';
-import { askingForBytes, sendable } from '../calls/bytes.ts';
+import { sendable } from '../calls/bytes.ts';
 import { SINGLE_NODE } from '../calls/signatures.ts';
 import { outcomeUnknown, protocolError } from '../errors.ts';
 import type { Channel } from '../request/channel.ts';
@@ -36,7 +36,7 @@ import { jsonLines } from '../request/json-lines.ts';
 import { type DeletionProgress, deletionProgress } from './deletion-progress.ts';
 import { isResponseLost } from './lost-response.ts';
 import { probePrimary } from './probe-primary.ts';
-import { type StatusDocument, readStatus } from './status-document.ts';
+import type { StatusDocument } from './status-document.ts';
 import { transportChannel } from './transport-channel.ts';
 import * as calls from '../calls/calls.ts';
 
@@ -59,7 +59,6 @@ export interface DigestDocument {
   readonly sha256: string;
   /**
    * False if the node found damaged rows, which differ from what it wrote. Null if the node could not check.
-   * Nodes of version 0.2 omit this field.
    */
   readonly isSound?: boolean | null;
   /** The number of large collections that lack a page, with the keys of the first ones. Absent if there are none. */
@@ -154,8 +153,7 @@ export class ShiplogClient {
    * @throws the same errors as `get`.
    */
   async keys(options: KeysOptions): Promise<KeysDocument> {
-    if (options.bytes !== 'base64') return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
-    return askingForBytes((bytes) => this.#run(calls.keys({ ...options, bytes }), KEYS_TIMEOUT_MS));
+    return this.#run(calls.keys(options), KEYS_TIMEOUT_MS);
   }
 
   /**
@@ -242,7 +240,7 @@ export class ShiplogClient {
   }
 
   async status(): Promise<StatusDocument> {
-    return readStatus(await this.#json<StatusDocument>('/status', this.#timeoutMs));
+    return this.#json<StatusDocument>('/status', this.#timeoutMs);
   }
 
   /**

@@ -26,7 +26,7 @@ export interface StatusDocument {
   };
   /**
    * True if reads on this node are sure to show every write that was acknowledged at `ack=step`. If it is
-   * false, `doubt` gives the reason. Nodes up to version 0.7 report neither field.
+   * false, `doubt` gives the reason.
    */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;
@@ -44,7 +44,7 @@ export interface StatusDocument {
    * The cluster's members.
    *
    * A member is "settled" once every replica knows of it. Only a settled member counts towards the ack level
-   * of a write. Nodes of version 0.1 omit `isSettled`.
+   * of a write.
    */
   readonly members: readonly {
     readonly nodeId: string;
@@ -75,7 +75,7 @@ export interface StatusDocument {
    * `isForeign` is true if the node is fenced because its upstream belongs to another cluster.
    */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
-  /** The state of automatic failover. It is null without an arbiter. Nodes up to version 0.14 omit it. */
+  /** The state of automatic failover. It is null without an arbiter. */
   readonly failover?: FailoverStatus | null;
   /** The state of the archive. Only a primary that archives reports it. */
   readonly archive?: ArchiveStatus | null;
@@ -98,19 +98,4 @@ export interface StatusDocument {
   readonly salvage: readonly string[];
   /** This is false if the caller's token is a monitor's, or is limited to prefixes. */
   readonly mayReadAllKeys?: boolean;
-}
-
-const UNCHECKED = { verdict: 'unchecked', position: null, reason: null } as const;
-
-/** Fills in defaults for the fields that old releases do not report. */
-export function readStatus(document: StatusDocument): StatusDocument {
-  const reported: Partial<StatusDocument> = document;
-  return {
-    ...document,
-    epoch: reported.epoch ?? null,
-    promise: reported.promise ?? null,
-    fence: reported.fence ?? null,
-    table: reported.table ?? UNCHECKED,
-    salvage: reported.salvage ?? [],
-  };
 }

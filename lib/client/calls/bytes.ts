@@ -4,7 +4,6 @@
  * To a node, a value is text if its bytes are UTF-8, however it was sent. Any other value is binary. In JSON,
  * a binary value has the field `base64` in place of `value`.
  */
-import { isShiplogError } from '../../base/coded-error.ts';
 import { unexpected } from '../errors.ts';
 
 /** The fields of a JSON response that may hold a value. */
@@ -39,8 +38,8 @@ export function bytesOf(value: string | Uint8Array): Uint8Array {
 }
 
 /**
- * Returns the form in which a value is sent. UTF-8 goes as text, which nodes of every release accept. Other
- * bytes are copied, because the caller may change its array before a retry.
+ * Returns the form in which a value is sent. UTF-8 goes as text. Other bytes are copied,
+ * because the caller may change its array before a retry.
  */
 export function sendable(value: string | Uint8Array): string | Uint8Array {
   return isBytes(value) ? (textOf(value) ?? bytesOf(value)) : value;
@@ -69,19 +68,4 @@ export function bytesIn({ value, base64 }: ValueFields): Uint8Array | undefined 
   const bytes = new Uint8Array(latin1.length);
   for (let index = 0; index < bytes.length; index += 1) bytes[index] = latin1.charCodeAt(index);
   return bytes;
-}
-
-/**
- * Sends a request with the parameter `bytes=base64`. Nodes up to 0.16 refuse that parameter, and hold only
- * text. After such a refusal, this function sends the request again without the parameter.
- */
-export async function askingForBytes<Result>(
-  send: (bytes: 'base64' | undefined) => Promise<Result>,
-): Promise<Result> {
-  try {
-    return await send('base64');
-  } catch (error) {
-    if (!isShiplogError(error, 'unknown-parameter')) throw error;
-    return send(undefined);
-  }
 }

@@ -101,12 +101,8 @@ export function getMany(keys: readonly string[]): Call<readonly (ReadValue | und
   return getManyAs(keys, undefined, ({ value }) => value ?? undefined);
 }
 
-/** @param bytes the parameter from `askingForBytes`. */
-export function getManyBytes(
-  keys: readonly string[],
-  bytes: 'base64' | undefined,
-): Call<readonly (ReadValue<Uint8Array> | undefined)[]> {
-  return getManyAs(keys, bytes, bytesIn);
+export function getManyBytes(keys: readonly string[]): Call<readonly (ReadValue<Uint8Array> | undefined)[]> {
+  return getManyAs(keys, 'base64', bytesIn);
 }
 
 /** @param query `values=false`, or `bytes=base64` for a node that can only answer with the values. */
@@ -262,13 +258,7 @@ export async function resultOf<Result>(call: Call<Result>, exchange: Exchange): 
   const body = await exchange.text();
   // A missing key is common, and the stack trace of an error is costly.
   if (call.mayBeAbsent === true && isNotFound(body)) return undefined as Result;
-  const refusal = exchange.refusalIn(body);
-  if (refusal.code === 'bad-utf8' && isBytes(call.body)) {
-    const message =
-      'the value is not UTF-8, and the node stores only text: upgrade it to Shiplog 0.17 or later';
-    throw new CodedError(refusal.code, message, { cause: refusal });
-  }
-  throw refusal;
+  throw exchange.refusalIn(body);
 }
 
 /**

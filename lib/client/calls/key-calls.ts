@@ -1,5 +1,4 @@
 /** Sends the calls for single keys, and lets calls share a request wherever that changes no result. */
-import { isShiplogError } from '../../base/coded-error.ts';
 import type {
   BatchOperation,
   BatchWritten,
@@ -13,18 +12,12 @@ import type {
 import { type GatherTarget, Gatherer } from '../queues/gatherer.ts';
 import type { Session } from '../session.ts';
 import type { Deadline } from '../time/deadline.ts';
-import { RUNTIME_TIMERS } from '../time/timers.ts';
-import { askingForBytes, sendable } from './bytes.ts';
+import { sendable } from './bytes.ts';
 import * as calls from './calls.ts';
 
 type Write = BatchOperation<string | Uint8Array>;
 type Increment = Extract<BatchOperation, { readonly incr: string }>;
 type Touch = Extract<BatchOperation, { readonly touch: string }>;
-
-/** Nodes up to 0.12 refuse a touch in a batch with this text. Their error has no code of its own. */
-const UNKNOWN_OPERATION = 'has none of set, del and incr';
-/** After a node has refused touches in a batch, they go singly for this long. The node may be upgraded. */
-const SINGLE_TOUCHES_MS = 60_000;
 
 /** A method throws synchronously if its options contradict each other, or if its signal has aborted. */
 export class KeyCalls {
@@ -32,15 +25,11 @@ export class KeyCalls {
   readonly #reads: Gatherer<string, ReadValue | undefined>;
   readonly #byteReads: Gatherer<string, ReadValue<Uint8Array> | undefined>;
   readonly #writes: Gatherer<Write, Written | undefined>;
-  /** Binary values have their own requests, because they wait while a member runs an earlier release. */
-  readonly #binaryWrites: Gatherer<Write, Written | undefined>;
   /** Increments have their own requests, so that a counter at its limit does not delay other writes. */
   readonly #increments: Gatherer<Increment, bigint>;
-  /** Touches have their own requests, because a node of an earlier release refuses a batch with a touch. */
   readonly #touches: Gatherer<Touch, Written | undefined>;
   /** The touches of this turn of the event loop, by their arguments. */
   readonly #touchesOfTurn = new Map<string, Promise<Written | undefined>>();
-  #singleTouchesUntilMs = -Infinity;
 
   constructor(session: Session) {
     this.#session = session;
@@ -51,15 +40,11 @@ export class KeyCalls {
     this.#writes = this.#gatherer('write', {
       send: (writes, ack, deadline) => this.#write(writes, { ack }, deadline),
     });
-    this.#binaryWrites = this.#gatherer('write', {
-      send: (writes, ack, deadline) => this.#write(writes, { ack }, deadline),
-    });
     this.#increments = this.#gatherer('write', {
       send: (increments, ack, deadline) => this.#increment(increments, { ack }, deadline),
     });
     this.#touches = this.#gatherer('write', {
       send: (touches, ack, deadline) => this.#touch(touches, { ack }, deadline),
-      needsSingleRequests: () => RUNTIME_TIMERS.monotonicMs() < this.#singleTouchesUntilMs,
     });
   }
 
@@ -81,17 +66,16 @@ export class KeyCalls {
     options: (SetOptions & CallOptions) | undefined,
   ): Promise<Written> {
     const value = sendable(given);
-    const gatherer = typeof value === 'string' ? this.#writes : this.#binaryWrites;
     const operation =
       options === undefined
         ? { set: key, value }
         : { set: key, value, ttl: calls.ttlOf(options), expires: options.expires };
-    return this.#change(gatherer, operation, key.length + value.length, options) as Promise<Written>;
+    return this.#change(operation, key.length + value.length, options) as Promise<Written>;
   }
 
   /** Resolves to undefined if the key did not exist. */
   del(key: string, options: (WriteOptions & CallOptions) | undefined): Promise<Written | undefined> {
-    return this.#change(this.#writes, { del: key }, key.length, options);
+    return this.#change({ del: key }, key.length, options);
   }
 
   incr(givenKey: string | number, options: IncrementOptions & CallOptions): Promise<bigint> {
@@ -128,7 +112,7 @@ export class KeyCalls {
 
   #gatherer<Item, Result>(
     lane: calls.RequestLane,
-    sender: Pick<GatherTarget<Item, Result>, 'send' | 'needsSingleRequests'>,
+    sender: Pick<GatherTarget<Item, Result>, 'send'>,
   ): Gatherer<Item, Result> {
     const { nodes } = this.#session;
     return new Gatherer({
@@ -142,12 +126,11 @@ export class KeyCalls {
   }
 
   #change(
-    gatherer: Gatherer<Write, Written | undefined>,
     operation: Write,
     length: number,
     options: (WriteOptions & CallOptions) | undefined,
   ): Promise<Written | undefined> {
-    if (isUnconditional(options)) return gatherer.add(operation, length, options);
+    if (isUnconditional(options)) return this.#writes.add(operation, length, options);
     return this.#session
       .within(options!, (deadline) => this.#write([operation], options!, deadline))
       .then(([written]) => written);
@@ -165,7 +148,7 @@ export class KeyCalls {
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
     return keys.length === 1 && fitsUrl(keys[0]!)
       ? [await this.#session.send(calls.getBytes(keys[0]!), deadline)]
-      : askingForBytes((bytes) => this.#session.send(calls.getManyBytes(keys, bytes), deadline));
+      : this.#session.send(calls.getManyBytes(keys), deadline);
   }
 
   /** @returns one result for each operation: undefined for a delete of a missing key. */
@@ -192,15 +175,7 @@ export class KeyCalls {
     if (touches.length === 1 && fitsUrl(only.touch)) {
       return [await this.#session.send(calls.touch(only.touch, only.ttl, options), deadline)];
     }
-    try {
-      return writesIn(await this.#session.send(batchOf(touches, options), deadline));
-    } catch (error) {
-      if (isShiplogError(error, 'bad-request') && error.message.includes(UNKNOWN_OPERATION)) {
-        this.#singleTouchesUntilMs = RUNTIME_TIMERS.monotonicMs() + SINGLE_TOUCHES_MS;
-      }
-      // The gatherer sends the calls of a refused request again in smaller requests.
-      throw error;
-    }
+    return writesIn(await this.#session.send(batchOf(touches, options), deadline));
   }
 
   async #increment(

@@ -16,8 +16,6 @@ export interface GatherTarget<Item, Result> {
   timeoutMsOf(options: CallOptions): number;
   /** Returns whether a new request would have to wait for earlier requests to finish. */
   isBusy(): boolean;
-  /** Returns whether the nodes accept only one item in a request. By default, they accept many. */
-  needsSingleRequests?(): boolean;
   /** Is called when a call is aborted after `send` has got its item. The request may go on for other calls. */
   onAborted(item: Item, request: Promise<unknown>): void;
 }
@@ -121,10 +119,6 @@ export class Gatherer<Item, Result> {
     const calls =
       deadline.signal === undefined ? gathered : gathered.filter(({ signal }) => !signal!.aborted);
     if (calls.length === 0) return;
-    if (calls.length > 1 && this.#target.needsSingleRequests?.() === true) {
-      await Promise.all(calls.map((call) => this.#send([call], ack, deadline)));
-      return;
-    }
     try {
       const items = calls.map(({ item }) => item);
       const request = this.#target.send(items, ack, deadline);

@@ -19,8 +19,6 @@ export interface ForwardedWrite {
    */
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
-  /** True if the body holds a value that is not UTF-8, which an older primary does not know. */
-  readonly hasBinaryValue?: boolean;
 }
 
 export interface ForwardedResponse {
@@ -78,7 +76,7 @@ export interface ForwardedWriteSender {
    * Tells the replica that its forwarded put is durable on the primary at `position`.
    * @param response builds a full HTTP response, for older replicas that cannot decode a bare position.
    */
-  onPut(position: Position, response: () => ForwardedResponse): void;
+  onPut(position: Position): void;
   onAnswer(response: ForwardedResponse): void;
 }
 

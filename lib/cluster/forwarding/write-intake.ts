@@ -17,12 +17,7 @@ import type { TransportRequest, TransportResponse } from '../../env/network/tran
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Position } from '../../protocol/position.ts';
 import type { ExecuteWrite, ForwardedResponse, ForwardedWriteSender } from './forwarded-write.ts';
-import {
-  IncomingMessages,
-  KNOWN_ANSWERS_HEADER,
-  OutgoingMessages,
-  type WriteMessage,
-} from './write-messages.ts';
+import { IncomingMessages, OutgoingMessages, type WriteMessage } from './write-messages.ts';
 
 export interface WriteIntakeOptions {
   readonly clock: Clock;
@@ -51,11 +46,6 @@ export class WriteIntake {
    * replica takes a keep-alive as proof that its own messages get through.
    */
   #hasReceived = false;
-  /**
-   * True if the replica understands the `puts` message, a compact answer to several successful puts at once.
-   * Older releases need a full HTTP response for each write.
-   */
-  #supportsPuts = false;
   /** True once the primary has stopped reading writes from this connection. */
   #isEnding = false;
   #isFlushScheduled = false;
@@ -72,11 +62,10 @@ export class WriteIntake {
   /**
    * Serves `POST /peer/writes`. The request's signal aborts if this node stops or the replica disconnects.
    */
-  serve({ headers, body, signal }: TransportRequest): TransportResponse {
+  serve({ body, signal }: TransportRequest): TransportResponse {
     if (body === undefined || body instanceof Uint8Array) {
       throw new ShiplogError('bad-request', 'writes come as an endless body');
     }
-    this.#supportsPuts = headers[KNOWN_ANSWERS_HEADER] === 'puts';
     signal?.addEventListener('abort', () => this.#end(), { once: true });
     if (signal?.aborted === true) this.#end();
     void this.#read(body);
@@ -143,8 +132,7 @@ export class WriteIntake {
     execute(write, new Sender(this, number, clock, timeoutMs));
   }
 
-  answerPut(number: number, position: Position, response: () => ForwardedResponse): void {
-    if (!this.#supportsPuts) return this.answer(number, response());
+  answerPut(number: number, position: Position): void {
     this.#outgoing.addPut(number, position);
     this.#noteAnswer();
   }
@@ -216,8 +204,8 @@ class Sender implements ForwardedWriteSender {
     return this.#clock.monotonicMs() < this.#awaitedUntilMs;
   }
 
-  onPut(position: Position, response: () => ForwardedResponse): void {
-    this.#intake.answerPut(this.#number, position, response);
+  onPut(position: Position): void {
+    this.#intake.answerPut(this.#number, position);
   }
 
   onAnswer(response: ForwardedResponse): void {

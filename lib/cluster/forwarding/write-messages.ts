@@ -40,10 +40,7 @@ export type WriteMessage =
  * its own HTTP request, because it would delay the writes behind it.
  */
 const FORWARDED_BODY_BYTES_MAX = 64 * KIB;
-/**
- * A replica sets this request header to `puts` if it understands `puts` messages, the compact answers to
- * successful puts. Without the header, the primary sends a full `answer` message for each write.
- */
+/** A primary up to 1.1 sends `puts` messages only if the replica sets this header to `puts`. */
 export const KNOWN_ANSWERS_HEADER = 'shiplog-answers';
 const KINDS = ['write', 'answer', 'alive', 'end', 'puts'] as const;
 const PREFIX_BYTES = 4 + 1 + 6;

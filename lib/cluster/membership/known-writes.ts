@@ -1,7 +1,8 @@
 /**
  * Keeps new kinds of write away from older nodes during a rolling upgrade. An older node would silently skip
  * a write that it cannot decode, and its table would diverge. There are two rules:
- * - A new kind of write is refused until every node that reads the log can decode it.
+ * - A new kind of write is refused until every node that reads the log can decode it. Nobody asks for the
+ *   levels up to 5, which every release has that may run beside this one.
  * - Once the log contains such a write, followers that cannot decode it are refused.
  */
 import { ShiplogError } from '../../base/errors.ts';
@@ -15,18 +16,12 @@ import {
 
 export interface WriteReader {
   readonly name: string;
-  /**
-   * The newest version of the log's operation format that the node can decode (see `protocol/write-level`),
-   * or undefined if the node has not reported it yet.
-   */
+  /** Undefined until the node has reported it. */
   readonly writeLevel?: number | undefined;
 }
 
 export interface KnownWritesOptions {
-  /**
-   * Returns the highest write level that the log has ever contained. A write level is a version of the
-   * operation format.
-   */
+  /** Returns the highest write level that the log has ever contained. */
   readonly levelInLog: () => number;
   /** Lists all members and followers except this node. */
   readonly readers: () => readonly WriteReader[];
@@ -34,17 +29,14 @@ export interface KnownWritesOptions {
 
 export class KnownWrites {
   readonly #options: KnownWritesOptions;
-  /**
-   * The highest write level that any accepted write needs. Checking the log is not enough, because an
-   * accepted write may not have reached the log yet.
-   */
-  #admittedLevel = 0;
+  /** An accepted write may not have reached the log yet. */
+  #admittedLevel = FIRST_WRITE_LEVEL;
 
   constructor(options: KnownWritesOptions) {
     this.#options = options;
   }
 
-  /** Returns the version of the operation format that every reader of the log must support. */
+  /** The write level that every reader of the log must have. */
   get neededLevel(): number {
     return Math.max(this.#admittedLevel, this.#options.levelInLog());
   }
@@ -90,7 +82,6 @@ export class KnownWrites {
 
   /**
    * Refuses a follower whose release is too old to decode everything in the log.
-   * @param writeLevel the newest version of the operation format that the follower can decode.
    * @throws ShiplogError `outdated-member`.
    */
   refuseOutdated(writeLevel: number): void {
@@ -105,34 +96,12 @@ export class KnownWrites {
   }
 }
 
-/**
- * Checks that the primary supports this kind of write, before a replica forwards it. A primary on an older
- * release would misinterpret the write.
- * @throws ShiplogError `outdated-member` if the primary does not support it.
- */
-export function refuseUnknownTo(primary: WriteReader | undefined, kind: WriteKind): void {
-  const { level, what } = WRITE_KINDS[kind];
-  if (primary === undefined || (primary.writeLevel ?? FIRST_WRITE_LEVEL) >= level) return;
-  throw new ShiplogError(
-    'outdated-member',
-    `nothing was written: the primary ${primary.name} runs an earlier release, ` +
-      `which does not know ${what}: upgrade it first`,
-  );
-}
-
-/**
- * In this header, a follower states the newest version of the operation format that it can decode. A query
- * parameter would not work, because earlier releases refuse unknown query parameters.
- */
+/** A follower states its write level in a header, because earlier releases refuse unknown query parameters. */
 const LEVEL_HEADER = 'shiplog-write-level';
 
 export const OWN_LEVEL_HEADERS = { [LEVEL_HEADER]: String(OWN_WRITE_LEVEL) } as const;
 
-/**
- * Reads a follower's write level from its request headers. The level is the newest version of the operation
- * format that the follower can decode. Returns undefined if there is no valid header, which means that the
- * follower supports only the first level.
- */
+/** Returns undefined if the request states no valid level. */
 export function writeLevelIn(headers: Readonly<Record<string, string>>): number | undefined {
   const text = headers[LEVEL_HEADER];
   return text !== undefined && /^\d{1,4}$/.test(text) ? Number(text) : undefined;

@@ -84,7 +84,7 @@ export interface HeartbeatFrame {
   readonly isAwaited?: boolean;
   /**
    * True if the primary grants read leases, which let a replica serve up-to-date reads for a limited time
-   * (see `step-lease.ts`). Releases up to 0.7 omit this field.
+   * (see `step-lease.ts`).
    */
   readonly keepsStep?: boolean;
   /**

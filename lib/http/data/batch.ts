@@ -4,12 +4,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import {
-  EXPIRY_FIELDS,
-  putIn,
-  type RequestedOperation,
-  setsBinaryValue,
-} from '../../protocol/requested-operation.ts';
+import { EXPIRY_FIELDS, putIn, type RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Batch, BatchHooks, BatchResult, BatchWrite, WriteCondition } from '../../services/write-api.ts';
 import {
   type DataAnswer,
@@ -64,7 +59,6 @@ export function admitKeys(call: WriteCall, writes: Batch['writes']): void {
     call.request.grant.checkKey(key);
     call.noteKey(key);
   });
-  call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
 }
 
 export function batchOf(

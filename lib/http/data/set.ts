@@ -25,7 +25,6 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
-  call.hasBinaryValue = value.isBinary === true;
   if (head.bodyKind === 'form') call.warning = storedFormWarning(body!);
   // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
   // into strings.

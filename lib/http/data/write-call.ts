@@ -53,8 +53,6 @@ const IGNORE_OUTCOME: ForwardListener = { onPut: () => {}, onAnswer: () => {}, o
 
 export class WriteCall implements PlainSetListener, ForwardListener {
   readonly request: DataRequest;
-  /** The parser sets this if the request holds a value that is not UTF-8. */
-  hasBinaryValue = false;
   /** The parser sets this if the write may not do what the client expects. */
   warning: string | undefined;
   /**
@@ -131,12 +129,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
           node.routing.forward(route.primaryUrl, { ...write, body: cancellation() }, IGNORE_OUTCOME),
         );
       }
-      node.routing.forward(
-        route.primaryUrl,
-        this.hasBinaryValue ? { ...write, hasBinaryValue: true } : write,
-        this,
-        request.head.writing.durability,
-      );
+      node.routing.forward(route.primaryUrl, write, this, request.head.writing.durability);
     } else {
       this.respond(redirectTo(route.primaryUrl, request.target, node));
     }
@@ -156,8 +149,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   ): AliasedRequest | undefined {
     const { head, grant } = this.request;
     if (idempotencyKey === undefined) return undefined;
-    const form = this.#calls.node.writes.mayOrderRequestIds() ? 'ordered' : 'hashed';
-    return idempotentRequestOf(idempotencyKey, head, content, form, grant.namespace);
+    return idempotentRequestOf(idempotencyKey, head, content, grant.namespace);
   }
 
   /** Counts a key of this write. The first one is copied, because the next request may overwrite its bytes. */

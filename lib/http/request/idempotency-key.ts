@@ -8,7 +8,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
-import { QUOTED_KEY, type RequestIdForm, requestIdsOf } from './request-ids.ts';
+import { QUOTED_KEY, requestIdsOf } from './request-ids.ts';
 import { type HashedPart, sha256Of } from './sha256-of-parts.ts';
 
 export const IDEMPOTENCY_HEADER = 'idempotency-key';
@@ -48,10 +48,9 @@ export function idempotentRequestOf(
   idempotencyKey: string,
   head: FingerprintedHead,
   content: RequestContent,
-  form: RequestIdForm,
   namespace = '',
 ): AliasedRequest {
-  const { requestId, aliasIds } = requestIdsOf(idempotencyKey, form, namespace);
+  const { requestId, aliasIds } = requestIdsOf(idempotencyKey, namespace);
   const fingerprint = sha256Of(['["', head.method, '",', head.terms, ']', ...content]);
   return { requestId, aliasIds, fingerprint: fingerprint.slice(0, FINGERPRINT_LENGTH) };
 }

@@ -15,9 +15,6 @@ import { hash } from 'node:crypto';
 /** Matches an idempotency key that stands in double quotes. */
 export const QUOTED_KEY = /^"(?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\]){1,255}"$/;
 
-/** The form in which a new request's id is stored. A key that ends in no number always gets a hashed id. */
-export type RequestIdForm = 'hashed' | 'ordered';
-
 export interface RequestIds {
   /** The id to store, as 32 hex digits. */
   readonly requestId: string;
@@ -32,7 +29,7 @@ const COUNT_LENGTH = 12;
 const COUNT_DIGITS_MAX = 14;
 
 /** @param namespace is hashed before the key. It keeps the keys of different tokens apart. */
-export function requestIdsOf(key: string, form: RequestIdForm, namespace = ''): RequestIds {
+export function requestIdsOf(key: string, namespace = ''): RequestIds {
   const isQuoted = QUOTED_KEY.test(key);
   // The header's quoting rules match JSON's for printable ASCII, so the JSON functions can do the work.
   const bare = isQuoted ? (JSON.parse(key) as string) : key;
@@ -47,8 +44,9 @@ export function requestIdsOf(key: string, form: RequestIdForm, namespace = ''): 
 
   const ordered = orderedIdOf(namespace + bare);
   if (ordered === undefined) return { requestId: asSent, aliasIds };
-  aliasIds.push(form === 'ordered' ? asSent : ordered);
-  return { requestId: form === 'ordered' ? ordered : asSent, aliasIds };
+  // Releases up to 1.1 store the hashed id while a member's release is unknown.
+  aliasIds.push(asSent);
+  return { requestId: ordered, aliasIds };
 }
 
 function hashedIdOf(spelling: string): string {

@@ -140,7 +140,7 @@ class Replica implements Requester {
       );
     const position = positionOfPut(known);
     if (position === undefined) this.#sender.onAnswer(responseOf(known));
-    else this.#sender.onPut(position, () => responseOf(known));
+    else this.#sender.onPut(position);
   }
 }
 

@@ -198,7 +198,7 @@ export class GatewayClient extends Client {
     keys: readonly string[],
     options: CallOptions,
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
-    return this.session.run({ ...getManyBytes(keys, 'base64'), mayBeStale: true }, options);
+    return this.session.run({ ...getManyBytes(keys), mayBeStale: true }, options);
   }
 
   /** Returns the keys' versions, and the position at which they were read. The nodes must know `recentDeletes`. */

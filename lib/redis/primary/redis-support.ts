@@ -72,15 +72,14 @@ export class RedisSupport implements NodeExtension {
   }
 
   /** @throws ShiplogError `not-primary`, `bad-request` or `batch-too-large`. */
-  async stage(step: StagingStep, writes: readonly BatchWrite[]): Promise<StagingAnswer> {
-    const { routing, admission } = this.#host;
-    if (routing.isPrimaryChanging) await routing.untilRoleSettled();
-    const { engine } = admission.writable([], undefined);
-    const operations = writes.map(({ operation, condition }) => ({
-      operation,
-      condition: commitCondition(condition, operation.key, engine),
-    }));
-    return this.#path!.staging.execute(step, operations);
+  stage(step: StagingStep, writes: readonly BatchWrite[]): Promise<StagingAnswer> {
+    return this.#host.admission.onPrimary(({ engine }) => {
+      const operations = writes.map(({ operation, condition }) => ({
+        operation,
+        condition: commitCondition(condition, operation.key, engine),
+      }));
+      return this.#path!.staging.execute(step, operations);
+    });
   }
 
   /** @param discarded the writes that shorten job queues without taking a job, so that those stay stalled. */

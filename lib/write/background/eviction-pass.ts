@@ -33,7 +33,7 @@ export interface EvictionDependencies {
     VisibleTable,
     'visible' | 'applied' | 'unappliedBytes' | 'keepBacklogShort' | 'appliedThrough' | 'hasChanged' | 'nowMs'
   >;
-  readonly groupCommit: Pick<GroupCommit, 'execute' | 'queueOperations'>;
+  readonly writes: Pick<GroupCommit, 'execute' | 'queueOperations'>;
   readonly clock: Clock;
 }
 
@@ -111,10 +111,10 @@ export class EvictionPass {
 
   /** The scan continues while deletes wait for the disk. Otherwise clients could outpace eviction. */
   async #sweep(victimsThroughLsn: number): Promise<void> {
-    const { groupCommit } = this.#dependencies;
+    const { writes } = this.#dependencies;
     let deleting: Promise<unknown> = Promise.resolve();
     for await (const { victims, foundAtLsn } of this.#slices({ victimsThroughLsn })) {
-      if (groupCommit.queueOperations >= QUEUED_OPERATIONS_MAX) await deleting;
+      if (writes.queueOperations >= QUEUED_OPERATIONS_MAX) await deleting;
       deleting = Promise.all([deleting, ...batchesOf(victims).map((keys) => this.#delete(keys, foundAtLsn))]);
       // Avoid an unhandled rejection. The next `await deleting` throws the error.
       deleting.catch(() => {});
@@ -146,11 +146,11 @@ export class EvictionPass {
 
   /** Evicts the keys atomically. A key written since `foundAtLsn` is kept, and so are its pages. */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
-    const { table, groupCommit, clock } = this.#dependencies;
+    const { table, writes, clock } = this.#dependencies;
     const { signal, onEvicted } = this.#options;
     const operations = keys.map((key) => ({ kind: 'delete', key, requestId: NO_REQUEST }) as const);
     const shouldWrite = (key: string): boolean => !signal.aborted && !table.hasChanged(key, foundAtLsn);
-    const attempt = (): Promise<GuardedOutcome> => commitGuarded(groupCommit, { operations, shouldWrite });
+    const attempt = (): Promise<GuardedOutcome> => commitGuarded(writes, { operations, shouldWrite });
     const { written } = await whileOverloaded(clock, attempt, signal);
     onEvicted(written.filter(({ key }) => !isPageKey(key)).length);
   }

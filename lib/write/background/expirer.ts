@@ -22,7 +22,7 @@ export interface ExpirerOptions {
     VisibleTable,
     'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged' | 'storedRow' | 'nowMs'
   >;
-  readonly groupCommit: Pick<GroupCommit, 'execute'>;
+  readonly writes: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly expired: Counter;
@@ -128,12 +128,12 @@ export class Expirer extends BackgroundTask {
 
   /** Returns how many keys it deleted. */
   async #delete(candidates: readonly string[], shouldDelete: (key: string) => boolean): Promise<number> {
-    const { groupCommit, expired } = this.#options;
+    const { writes, expired } = this.#options;
     const keys = candidates.filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {
       const batch = keys.slice(start, start + KEYS_PER_BATCH);
-      const deleting = commitGuarded(groupCommit, {
+      const deleting = commitGuarded(writes, {
         operations: batch.map((key) => ({ kind: 'delete', key, requestId: NO_REQUEST })),
         shouldWrite: shouldDelete,
       });

@@ -18,7 +18,7 @@ import { BackgroundTask, type PlannedPass } from './background-task.ts';
 export interface FormatStarterOptions {
   readonly store: Pick<Store, 'sizeBytes'>;
   readonly table: Pick<VisibleTable, 'writeLevel'>;
-  readonly groupCommit: Pick<GroupCommit, 'execute'>;
+  readonly writes: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -60,9 +60,9 @@ export class FormatStarter extends BackgroundTask {
 
   /** After a failure, the write level is still low, so the next pass tries again. */
   #logUpgradeRecord(): Promise<void> {
-    const { groupCommit, random } = this.#options;
+    const { writes, random } = this.#options;
     return new Promise((resolve) => {
-      groupCommit.execute({
+      writes.execute({
         kind: 'operations',
         operations: [{ operation: { kind: 'check', key: '.shiplog/upgrade' } }],
         request: upgradeRequest(randomId(random)),

@@ -32,7 +32,7 @@ export interface PageSweeperOptions {
   readonly store: Pick<Store, 'hasHadPages' | 'scan'>;
   readonly table: Pick<VisibleTable, 'visible' | 'applied' | 'storedRow' | 'hasChanged'>;
   readonly committer: Pick<Committer, 'onCommitted'>;
-  readonly groupCommit: Pick<GroupCommit, 'execute'>;
+  readonly writes: Pick<GroupCommit, 'execute'>;
   readonly tidyRootsAt: GroupCommit['tidyRootsAt'];
   readonly clock: Clock;
   readonly logger: Logger;
@@ -193,11 +193,11 @@ export class PageSweeper extends BackgroundTask {
 
   /** Skips the orphans that have been written again since they were found. */
   async #deleteOrphans(pass: Pass, walkedTree?: WalkedTree): Promise<void> {
-    const { table, groupCommit, swept } = this.#options;
+    const { table, writes, swept } = this.#options;
     const orphans = new Map(pass.orphans);
     pass.orphans.clear();
     if (orphans.size === 0 || !this.#mayGoOn) return;
-    const { written } = await commitGuarded(groupCommit, {
+    const { written } = await commitGuarded(writes, {
       operations: Array.from(orphans.keys(), (key) => ({ kind: 'delete', key })),
       shouldWrite: (key) => table.storedRow(key)?.lsn === orphans.get(key),
       walkedTree,

@@ -14,7 +14,6 @@ import { addUndoCommand } from '../../../lib/cli/commands/undo.ts';
 import { addWatchCommand } from '../../../lib/cli/commands/watch.ts';
 import { Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import { type Client, connect } from '../../../lib/client/index.ts';
-import { answerProblem, startFakeNode } from '../../client/admin/fake-node.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { shiplog } from '../shiplog-process.ts';
@@ -129,22 +128,6 @@ describe('a binary value (slow)', () => {
     expect(String(await run([...undo, '--dry-run']))).to.include('text\t(binary: 89 50 4e 47 0d 0a 1a 0a …)');
     await run([...undo, '--yes']);
     expect(await run(['get', 'undone'])).to.deep.equal(PNG);
-  });
-
-  it('stops an import into a node that knows only text, with the advice to upgrade', async () => {
-    const detail = 'line 1: the line has the field "base64", expected key, value, ttl, expires';
-    const older = await startFakeNode((_request, response, body) => {
-      // The command first sends an empty import, to find the primary.
-      if (body === '') response.end();
-      else answerProblem(response, 400, 'bad-request', { detail, line: 1, lines: 0, position: null });
-    });
-    try {
-      const stdin = `${JSON.stringify({ key: 'logo', base64: BASE64 })}\n`;
-      const { stderr } = await shiplog(['import', '--url', older.url], { stdin });
-      expect(stderr).to.include('upgrade the cluster to Shiplog 0.17 or later, then go on with:');
-    } finally {
-      await older.close();
-    }
   });
 
   it('is compared with a salvage file by its bytes, and written back', async () => {

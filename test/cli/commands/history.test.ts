@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { addHistoryCommand } from '../../../lib/cli/commands/history.ts';
 import { localTime } from '../../../lib/cli/terminal/local-time.ts';
 import type { HistoryLine } from '../../../lib/protocol/history-document.ts';
-import { type FakeNode, answerProblem, startFakeNode } from '../../client/admin/fake-node.ts';
+import { type FakeNode, startFakeNode } from '../../client/admin/fake-node.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { type TestContext, createTestContext } from '../test-context.ts';
 
@@ -64,16 +64,6 @@ describe('shiplog history', () => {
     lines = [...ENTRIES, { ...DONE, earliest: null }];
     await history();
     expect(context.said.stderr).to.include("An undo can't go back").and.not.include('--to POSITION');
-  });
-
-  it('asks a node that knows only text without the parameter for bytes', async () => {
-    await node.close();
-    node = await startFakeNode((request, response) => {
-      if (request.url!.includes('bytes=')) answerProblem(response, 400, 'unknown-parameter');
-      else response.end(asJsonLines(lines));
-    });
-    await history('--json', '--url', node.url);
-    expect(context.said.stdout).to.equal(asJsonLines(ENTRIES));
   });
 
   it('prints whole values with --json', async () => {

@@ -138,19 +138,6 @@ describe('ShiplogClient, of promotions', () => {
       .and.to.not.include('read the key');
   });
 
-  it('fills in the fields that a node of 0.1 does not report', async () => {
-    const client = await clientOf((_request, response) => response.end('{"name":"old","members":[]}'));
-    expect(await client.status()).to.deep.equal({
-      name: 'old',
-      members: [],
-      epoch: null,
-      promise: null,
-      fence: null,
-      table: { verdict: 'unchecked', position: null, reason: null },
-      salvage: [],
-    });
-  });
-
   describe('findPrimary', () => {
     const epoch = (number: number) => ({ number, id: String(number).repeat(32) });
 

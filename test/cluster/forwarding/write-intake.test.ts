@@ -77,33 +77,25 @@ describe('WriteIntake', () => {
     expect(response.abort!.aborted).to.equal(true);
   });
 
-  it('answers consecutive puts in one message, or one by one for an older replica', async () => {
+  it('answers consecutive puts in one message', async () => {
     const position = { epochNumber: 1, epochTag: 'c04d', lsn: 7 };
-    const answersTo = async (headers: Record<string, string>): Promise<readonly object[]> => {
-      let lsn = position.lsn;
-      const execute = (_write: ReceivedWrite, sender: ForwardedWriteSender): void =>
-        sender.onPut({ ...position, lsn: lsn++ }, () => ({
-          status: 200,
-          headers: {},
-          body: Buffer.from('OK'),
-        }));
-      const clock = new FakeClock();
-      const { body } = new WriteIntake({ clock, logger: SILENT_LOGGER, execute }).serve({
-        method: 'POST',
-        target: '/peer/writes',
-        headers,
-        body: (async function* () {
-          yield writes(1, 2, 3);
-          await new Promise(() => {});
-        })(),
-      });
-      const { value } = await clock.until(body[Symbol.asyncIterator]().next());
-      return [...new IncomingMessages().push(value)];
-    };
-    expect(await answersTo({ 'shiplog-answers': 'puts' })).to.deep.equal([
+    let lsn = position.lsn;
+    const execute = (_write: ReceivedWrite, sender: ForwardedWriteSender): void =>
+      sender.onPut({ ...position, lsn: lsn++ });
+    const clock = new FakeClock();
+    const { body } = new WriteIntake({ clock, logger: SILENT_LOGGER, execute }).serve({
+      method: 'POST',
+      target: '/peer/writes',
+      headers: {},
+      body: (async function* () {
+        yield writes(1, 2, 3);
+        await new Promise(() => {});
+      })(),
+    });
+    const { value } = await clock.until(body[Symbol.asyncIterator]().next());
+    expect([...new IncomingMessages().push(value)]).to.deep.equal([
       { kind: 'puts', number: 1, count: 3, position },
     ]);
-    expect(await answersTo({})).to.have.length(3);
   });
 
   it('takes no more writes while the peer does not read its answers', async () => {

@@ -4,7 +4,6 @@ import {
   KnownWrites,
   OWN_LEVEL_HEADERS,
   type WriteReader,
-  refuseUnknownTo,
   writeLevelIn,
 } from '../../../lib/cluster/membership/known-writes.ts';
 
@@ -36,17 +35,6 @@ describe('known writes', () => {
       )
       .with.property('code', 'outdated-member');
     expect(() => known.refuseOutdated(level - 1), 'nothing was admitted').not.to.throw();
-  });
-
-  it('forwards no write to a primary that would misinterpret it', () => {
-    expect(() => refuseUnknownTo({ name: 'a' }, 'answers'))
-      .to.throw(
-        'nothing was written: the primary a runs an earlier release, which does not know idempotency keys',
-      )
-      .with.property('code', 'outdated-member');
-    for (const primary of [undefined, { name: 'a', writeLevel: WRITE_KINDS.answers.level }]) {
-      expect(() => refuseUnknownTo(primary, 'answers')).not.to.throw();
-    }
   });
 
   it('names a member that has not reported its write level', () => {

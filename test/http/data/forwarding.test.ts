@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import { BINARY } from '../../support/binary-values.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
 const PRIMARY = 'http://primary.example:4455';
@@ -33,16 +32,6 @@ describe('writes on a replica', () => {
 
   afterEach(async () => {
     await server.stop();
-  });
-
-  it('say whether they hold a binary value, which an older primary must not get', async () => {
-    for (const body of [Buffer.from('text'), BINARY]) {
-      await fetch(`${server.url}/set/a`, { method: 'POST', body: new Uint8Array(body) });
-      const operations = [{ del: 'a' }, { set: 'a', base64: body.toString('base64') }];
-      await server.post('/batch', JSON.stringify({ operations }), { 'content-type': 'application/json' });
-    }
-    const flags = server.stubs.forwarded.map(({ write }) => write.hasBinaryValue === true);
-    expect(flags).to.deep.equal([false, false, true, true]);
   });
 
   it('go to the primary with target, body, and what concerns it of the headers', async () => {

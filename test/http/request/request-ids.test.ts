@@ -4,20 +4,14 @@ import * as fc from 'fast-check';
 import { requestIdsOf } from '../../../lib/http/request/request-ids.ts';
 
 const sha256 = (text: string): string => hash('sha256', text).slice(0, 32);
-const orderedId = (key: string): string => requestIdsOf(key, 'ordered').requestId;
+const orderedId = (key: string): string => requestIdsOf(key).requestId;
 
-function allIdsOf(key: string, form: 'hashed' | 'ordered'): string[] {
-  const { requestId, aliasIds } = requestIdsOf(key, form);
+function allIdsOf(key: string): string[] {
+  const { requestId, aliasIds } = requestIdsOf(key);
   return [requestId, ...aliasIds].sort();
 }
 
 describe('the ids of an idempotency key', () => {
-  it('are the hash of the key as it was sent, in the form that earlier releases look up', () => {
-    for (const key of ['a', '"a"', 'client-7']) {
-      expect(requestIdsOf(key, 'hashed').requestId).to.equal(sha256(key));
-    }
-  });
-
   it('are the hash of the prefix and then the count, in the ordered form', () => {
     expect(orderedId('client-255')).to.equal(`${sha256('client-').slice(0, 20)}0000000000ff`);
     expect(orderedId('"client-255"')).to.equal(orderedId('client-255'));
@@ -26,14 +20,13 @@ describe('the ids of an idempotency key', () => {
   });
 
   it('stay hashed for a key that ends in no number', () => {
-    for (const key of ['client-7a', 'client-0']) expect(orderedId(key)).to.equal(sha256(key));
+    for (const key of ['a', '"a"', 'client-7a', 'client-0']) expect(orderedId(key)).to.equal(sha256(key));
   });
 
   it('include every id that the first attempt may have been stored under', () => {
     const expected = [sha256('c-1'), sha256('"c-1"'), orderedId('c-1')].sort();
     for (const key of ['c-1', '"c-1"']) {
-      expect(allIdsOf(key, 'hashed')).to.deep.equal(expected);
-      expect(allIdsOf(key, 'ordered')).to.deep.equal(expected);
+      expect(allIdsOf(key)).to.deep.equal(expected);
     }
   });
 

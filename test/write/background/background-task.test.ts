@@ -15,7 +15,15 @@ import { CommitUnderTest } from '../commit-under-test.ts';
 /** A job gets a clock of its own. So its timers can be counted, and a pass hangs while the store's time stands. */
 function dependenciesOf({ gate: { store }, table, committer, groupCommit, warnings }: CommitUnderTest) {
   const logger = { ...SILENT_LOGGER, warn: (message: string) => void warnings.push(message) };
-  return { store, table, committer, groupCommit, logger, clock: new FakeClock(), isWritable: () => true };
+  return {
+    store,
+    table,
+    committer,
+    writes: groupCommit,
+    logger,
+    clock: new FakeClock(),
+    isWritable: () => true,
+  };
 }
 
 const UNREAD = { increment: () => {} };

@@ -13,7 +13,7 @@ async function expirerUnderTest() {
   const state = { isWritable: true, seconds: 0 };
   const expirer = new Expirer({
     table,
-    groupCommit,
+    writes: groupCommit,
     clock,
     logger: SILENT_LOGGER,
     expired: { increment: () => {} },

@@ -168,7 +168,7 @@ export class FollowTarget {
     url: string,
     keys: readonly string[],
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
-    const call = getManyBytes(keys, 'base64');
+    const call = getManyBytes(keys);
     const exchange = this.#exchange(url);
     await exchange.send(call);
     return resultOf(call, exchange);

@@ -12,6 +12,7 @@ import type { WriteTarget } from '../../../services/write-target.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import { ReplyBudget } from './reply-budget.ts';
 import { type BatchPlan, noChange } from './batch-plan.ts';
+import { putsPage } from '../../../protocol/requested-operation.ts';
 import type { WriteAdmission } from '../../../services/write-admission.ts';
 import type { WriteOrigin } from '../write-origin.ts';
 
@@ -19,7 +20,7 @@ export interface CommitHost {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'redisDeclined'>;
   readonly queueActivity: QueueActivity;
-  readonly admission: Pick<WriteAdmission, 'writable' | 'admitSynced'>;
+  readonly admission: Pick<WriteAdmission, 'target' | 'admit'>;
 }
 
 export class BatchCommits {
@@ -33,7 +34,7 @@ export class BatchCommits {
 
   /** @throws ShiplogError `not-primary`. */
   target(): WriteTarget {
-    return this.#host.admission.writable([], undefined);
+    return this.#host.admission.target();
   }
 
   /**
@@ -70,13 +71,13 @@ export class BatchCommits {
     declined?: DeclineReason,
   ): Promise<readonly string[] | undefined> {
     for (const key of [...writtenKeys, ...messageKeys]) grant.checkKey(key);
-    const target = this.#host.admission.writable(
-      operations.map(({ operation }) => operation),
-      undefined,
-    );
-    if (target.engine !== engine) {
-      throw new ShiplogError('not-primary', 'this node has replaced its data meanwhile');
-    }
+    const { target, quota } = this.#host.admission.admit({
+      durability,
+      quotaName: grant.quotaName,
+      putsPages: operations.some(({ operation }) => putsPage(operation)),
+      awaitsSync: true,
+      basedOn: engine,
+    });
     const sharedBy = calls.map(({ write }, index) => {
       const { hasWritten, returnsData, recordText } = answers[index]!;
       const isRecorded = hasWritten || write.needsRecord;
@@ -85,7 +86,6 @@ export class BatchCommits {
     });
     const recordTexts = sharedBy.flatMap(({ outcome }) => outcome ?? []);
     if (!this.#replyBudget.take(recordTexts, engine.store.freeBytes)) throw new Declined('reply-budget');
-    this.#host.admission.admitSynced(durability);
     const mayFill = calls.length === 1 && calls[0]!.write.durability.mayFill === true;
     const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
       const write: OperationsCommit = {
@@ -94,7 +94,7 @@ export class BatchCommits {
         sharedBy,
         isBatch: true,
         awaitsSync: true,
-        quota: target.quotas.usageOf(grant.quotaName),
+        quota,
         origin: {
           isMerged: calls.flatMap((call) => call.transactions).length > 1,
           role: sharedRoleOf(calls.map((call) => decodeRole(call.write.document))),

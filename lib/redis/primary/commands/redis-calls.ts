@@ -2,6 +2,7 @@
  * The primary's entry point for Redis transactions from gateways. It validates each request, and either
  * queues it for evaluation or declines it, so that the gateway runs it. README.md explains the design.
  */
+import type { Engine } from '../../../storage/engine.ts';
 import { isShiplogError } from '../../../base/errors.ts';
 import type { ExtensionHost } from '../../../node/extension.ts';
 import { keepsStep } from '../../../write/acknowledgements.ts';
@@ -71,11 +72,13 @@ export class RedisCalls {
    * Resolves when the writes are as durable as requested.
    * @throws ShiplogError `prefix-required`, or an error of `Writes.execute`.
    */
-  async execute(write: RedisCallWrite): Promise<RedisResult> {
-    const { routing, admission, settings } = this.#host;
-    const { durability, request } = write;
-    if (routing.isPrimaryChanging) await routing.untilRoleSettled();
-    const { engine } = admission.writable([], request);
+  execute(write: RedisCallWrite): Promise<RedisResult> {
+    return this.#host.admission.onPrimary(({ engine }) => this.#executeOn(engine, write));
+  }
+
+  async #executeOn(engine: Engine, write: RedisCallWrite): Promise<RedisResult> {
+    const { admission, settings } = this.#host;
+    const { durability } = write;
     const level = admission.levelOf(durability);
     let outcome;
     try {

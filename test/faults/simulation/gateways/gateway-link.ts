@@ -81,7 +81,7 @@ export class GatewayLink {
   }
 
   entriesBytes(keys: readonly string[]): Promise<readonly Entry[]> {
-    const call = getManyBytes(keys, 'base64');
+    const call = getManyBytes(keys);
     return this.#send({ ...call, headers: { ...call.headers, [SEES_FILLS_HEADER]: 'true' } });
   }
 

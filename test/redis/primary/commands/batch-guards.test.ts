@@ -5,7 +5,7 @@ import { BatchCommits } from '../../../../lib/redis/primary/commands/batch-commi
 import { noChange } from '../../../../lib/redis/primary/commands/batch-plan.ts';
 import { executeBatch } from '../../../../lib/services/write-api.ts';
 import type { RedisWrite } from '../../../../lib/redis/primary/commands/redis-write.ts';
-import type { WriteTarget } from '../../../../lib/services/write-target.ts';
+import { type AdmissionHost, WriteAdmission } from '../../../../lib/services/write-admission.ts';
 import { ScriptCache } from '../../../../lib/redis/evaluator/lua/script-cache.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import type { Engine } from '../../../../lib/storage/engine.ts';
@@ -18,11 +18,12 @@ import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 describe('an evaluation batch of Redis commands', () => {
   it('commits nothing into other data than it has read', async () => {
     const current = { engine: {}, locks: { execute: () => expect.fail('the round was committed') } };
+    const host = { state: () => 'primary', target: () => current };
     const commits = new BatchCommits({
       queueActivity: new QueueActivity(new FakeClock()),
       clock: new FakeClock(),
       metrics: { redisDeclined: () => expect.fail('nothing is declined') },
-      admission: { writable: () => current as unknown as WriteTarget, admitSynced: () => 'local' },
+      admission: new WriteAdmission(host as unknown as AdmissionHost, {} as never),
     });
     const write = { document: documentOf([]), grant: Grant.ANONYMOUS, durability: {}, request: newRequest() };
     const call = new RedisCall(write as unknown as RedisWrite, []);
