@@ -1,12 +1,15 @@
 /** The thread's side of a `TableCopy`: the rows of one log position, which it hands out in pages, in key order. */
 import type { Database } from 'better-sqlite3';
-import type { ExternalSort } from '../../env/sort/external-sort.ts';
+import { ExternalSort } from '../../env/sort/external-sort.ts';
 import type { SortedRecord } from '../../env/sort/run.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
 import { RECORD_KIND, readRowRecord } from '../table/row-record.ts';
-import type { RowTuple } from './row-columns.ts';
+import { thresholds } from '../table/thresholds.ts';
+import { WITHIN_BOUNDS } from './key-pages.ts';
+import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
 import { formatOf, readAppliedRecord } from './schema.ts';
 import { sortRows } from './sorted-rows.ts';
+import { runScan } from './sqlite-scans.ts';
 import {
   type CopiedTable,
   type CopyRequest,
@@ -18,44 +21,58 @@ import {
 
 export class SortedCopy {
   readonly table: CopiedTable;
-  readonly #sort: ExternalSort;
+  readonly #rows: ExternalSort | readonly RowTuple[];
   readonly #readings = new Map<number, AsyncIterator<KeyedRowsPage, KeyedRowsPage>>();
 
-  static async of(database: Database, { path, prefix }: CopyRequest): Promise<SortedCopy> {
+  static async of(
+    database: Database,
+    { path, prefix }: CopyRequest,
+    tableBytes: number,
+  ): Promise<SortedCopy> {
     database.exec('BEGIN');
     try {
       const applied = { ...readAppliedRecord(database), writeLevel: formatOf(database) };
-      const bounds = prefix === '' ? undefined : boundsOf({ prefix });
-      const { sort, rowCount } = await sortRows(database, { path, bounds });
+      const bounds = boundsOf({ prefix });
+      if (tableBytes < thresholds.sortedCopyBytes) {
+        const rowCount = runScan(database, 'countRows', undefined);
+        const select = `SELECT ${KEYED_ROW_FIELDS} FROM kv WHERE ${WITHIN_BOUNDS} ORDER BY key`;
+        const rows = database.prepare<Uint8Array[], RowTuple>(select).raw().all(bounds.low, bounds.high);
+        return new SortedCopy({ ...applied, rowCount }, rows);
+      }
+      const { sort, rowCount } = await sortRows(database, {
+        path,
+        bounds: prefix === '' ? undefined : bounds,
+      });
       return new SortedCopy({ ...applied, rowCount }, sort);
     } finally {
       if (database.inTransaction) database.exec('ROLLBACK');
     }
   }
 
-  private constructor(table: CopiedTable, sort: ExternalSort) {
+  private constructor(table: CopiedTable, rows: ExternalSort | readonly RowTuple[]) {
     this.table = table;
-    this.#sort = sort;
+    this.#rows = rows;
   }
 
   async nextPage({ readingId, prefix }: KeyedRowsRequest): Promise<KeyedRowsPage> {
-    const pages = this.#readings.get(readingId) ?? this.#pages(Buffer.from(prefix).toString('latin1'));
+    const pages = this.#readings.get(readingId) ?? this.#pages(prefix);
     this.#readings.set(readingId, pages);
     return (await pages.next()).value;
   }
 
-  close(): Promise<void> {
-    return this.#sort.clear();
+  async close(): Promise<void> {
+    if (this.#rows instanceof ExternalSort) await this.#rows.clear();
   }
 
-  async *#pages(latin1Prefix: string): AsyncGenerator<KeyedRowsPage, KeyedRowsPage> {
+  async *#pages(prefix: string): AsyncGenerator<KeyedRowsPage, KeyedRowsPage> {
     let rows: RowTuple[] = [];
     let length = 0;
-    for await (const records of this.#sort.sorted()) {
-      for (const record of records) {
-        if (!record.key.startsWith(latin1Prefix)) continue;
-        rows.push(tupleOf(record));
-        length += record.end - record.keyStart;
+    for await (const group of this.#groups()) {
+      for (const row of group) {
+        const [key, value] = row;
+        if (!key.startsWith(prefix)) continue;
+        rows.push(row);
+        length += key.length + value.length;
         if (rows.length < PAGE_ROWS_MAX && length < PAGE_LENGTH_MAX) continue;
         yield { rows, isLast: false };
         rows = [];
@@ -63,6 +80,11 @@ export class SortedCopy {
       }
     }
     return { rows, isLast: true };
+  }
+
+  async *#groups(): AsyncGenerator<readonly RowTuple[], void> {
+    if (!(this.#rows instanceof ExternalSort)) return yield this.#rows;
+    for await (const records of this.#rows.sorted()) yield records.map(tupleOf);
   }
 }
 

@@ -243,7 +243,7 @@ class SqliteWorker {
 
   async #copyTable(request: CopyRequest): Promise<CopiedTable> {
     const database = this.#databaseOrThrow();
-    this.#copy = await SortedCopy.of(database, request);
+    this.#copy = await SortedCopy.of(database, request, tableBytesOf(database));
     database.close();
     return this.#copy.table;
   }

@@ -20,7 +20,9 @@ const USUAL = {
   /** A range delete finds this many keys with one query in key order, and the rest in row order. */
   rowOrderKeys: 1_024,
   /** The digest of a smaller table walks the index, which is faster than a sort while the table is in memory. */
-  sortedDigestBytes: 64 * MIB,
+  sortedDigestBytes: 256 * MIB,
+  /** The copy of a smaller table is read through the index, and kept in memory. That takes less time than a sort. */
+  sortedCopyBytes: 16 * MIB,
   /** A sort of the table's rows keeps this much in memory, and the rest in a temporary file. */
   sortRunBytes: 16 * MIB,
 };
@@ -34,6 +36,7 @@ const LOW: TableThresholds = {
   fileScanBytes: 0,
   rowOrderKeys: 0,
   sortedDigestBytes: 0,
+  sortedCopyBytes: 0,
   sortRunBytes: 16 * KIB,
 };
 

@@ -38,6 +38,7 @@ describe('the rows of a table that are sorted by key', () => {
     createSqliteDatabase(join(directory, 'store'), { clusterId: 'c'.repeat(32) });
     database = openWriter(join(directory, 'store'));
     sandbox.stub(thresholds, 'sortRunBytes').value(20_000);
+    sandbox.stub(thresholds, 'sortedDigestBytes').value(1);
   });
 
   afterEach(() => {
@@ -70,7 +71,7 @@ describe('the rows of a table that are sorted by key', () => {
   }
 
   const copyOf = (prefix: string): Promise<SortedCopy> =>
-    SortedCopy.of(database, { path: join(directory, 'copy'), prefix });
+    SortedCopy.of(database, { path: join(directory, 'copy'), prefix }, thresholds.sortedCopyBytes);
   const digestByIndex = (): Promise<unknown> => digestRows(database, 0, () => {});
   const digestBySorting = (): Promise<unknown> =>
     digestRows(database, thresholds.sortedDigestBytes, () => {});
