@@ -45,10 +45,7 @@ type Line = Partial<SentChange> & {
   readonly code?: string;
 };
 
-/**
- * The watch switches to another node if the current one sends nothing for this long, which is two missed
- * heartbeats.
- */
+/** After two missed heartbeats, the watch switches to another node. */
 const SILENT_MS = 11_000;
 /** If a node announces the interval of its heartbeats, the watch tolerates this many intervals of silence. */
 const SILENT_HEARTBEATS = 3;
@@ -58,10 +55,7 @@ const SILENT_HEARTBEATS = 3;
  */
 const BEHIND_MS = 4_000;
 const RETRY_MS = 100;
-/**
- * The watch gives up after this many internal server errors (500) without any progress. It switches to the
- * next node after each error. The limit is high enough for every node to be tried.
- */
+/** The watch gives up after this many 500s without progress. That is enough to try every node. */
 const FAILURES_MAX = 16;
 
 /** Yields changes with their values as text. A value that is not UTF-8 gives the error `binary-value`. */
@@ -97,9 +91,8 @@ async function* sentChanges(
   let { after } = options;
   let failures = 0;
   for (;;) {
-    // Buffer the changes of a batch until its last line, which is the one with a position. If the stream
-    // breaks in mid-batch, the next node resends the whole batch. Without the buffer, the caller would get
-    // some changes twice.
+    // Buffer a batch until its last line, which has the position. If the stream breaks earlier, the next node
+    // resends the whole batch, and the caller must not get any change twice.
     const changes: SentChange[] = [];
     let isFirst = true;
     let behindMs = 0;
@@ -125,9 +118,8 @@ async function* sentChanges(
         signal?.throwIfAborted();
         yield change;
       }
-      // Switch to another node if this one may be cut off from the cluster. A node sets the field `step` to
-      // warn that it may be out of date. Act on that warning only in a heartbeat: a node that still delivers
-      // changes is not cut off.
+      // A node sets `step` to warn that it may be out of date. Leave it only for a warning in a heartbeat: a
+      // node that still delivers changes is not cut off.
       const isWarning = step !== undefined && line.key === undefined && !isFirst;
       behindMs = isWarning ? behindMs + (heartbeatMsOf(stream.headers) ?? BEHIND_MS) : 0;
       if (isWarning && (step !== 'behind' || behindMs >= BEHIND_MS)) break;
@@ -170,6 +162,6 @@ async function* untilBroken(lines: AsyncIterable<Line>): AsyncGenerator<Line, vo
   try {
     yield* lines;
   } catch {
-    // Ignore the broken stream: the caller resumes at the next node.
+    // The caller resumes at the next node.
   }
 }

@@ -66,29 +66,16 @@ export interface DigestDocument {
 }
 
 /**
- * The default timeout of a request. A node has its own time limit for a write, and this timeout is longer. So
- * when a write is slow, the caller gets the node's precise error instead of a plain client timeout.
+ * This default is longer than a node's own limit for a write, so the caller gets the node's precise error.
  */
 const TIMEOUT_MS = 15_000;
-/** The timeout for a digest or a usage is long, because the node reads its whole table. */
+/** For a digest or a usage, the node reads its whole table. */
 const SCAN_TIMEOUT_MS = 30 * 60_000;
-/**
- * The client stops waiting for a promotion after this long without a progress event. A working promotion
- * sends its events more often.
- */
+/** A working promotion sends its progress events more often than this. */
 const PROMOTION_IDLE_MS = 60_000;
-/**
- * The timeout for `rejoin`. It is long, because the node must first copy all operations that the primary
- * lacks to a separate file, and sync that file.
- */
+/** The node must first write and sync its salvage file. */
 const REJOIN_TIMEOUT_MS = 5 * 60_000;
-/**
- * The timeout for requests on a range of keys. It limits:
- *
- * - listing one page of keys
- * - counting keys
- * - the wait for each progress report while a range is deleted
- */
+/** The timeout for a page of keys, for a count, and for each progress report of a range delete. */
 const KEYS_TIMEOUT_MS = 60_000;
 
 export class ShiplogClient {
@@ -220,9 +207,8 @@ export class ShiplogClient {
 
   /**
    * Adds to the integer that a key holds.
-   * @throws one of these:
-   * - the same errors as `set`
-   * - `not-a-number`, `out-of-range` or `limit-reached`. After these three, the key is unchanged.
+   * @throws the same errors as `set`; `not-a-number`, `out-of-range` or `limit-reached`, which leave the key
+   *   unchanged.
    */
   async incr(key: string, options: IncrementOptions = {}): Promise<Counted> {
     return this.#run(calls.incr(key, options));
@@ -316,7 +302,7 @@ export class ShiplogClient {
 
   /**
    * Tells a node to follow the primary again after their logs have diverged. The node first moves any
-   * operations that the primary lacks to a separate file, called a salvage file.
+   * operations that the primary lacks to a salvage file.
    * @throws the same errors as `set`.
    */
   async rejoin(): Promise<void> {
@@ -396,10 +382,7 @@ const PROMOTE_EVENTS: ReadonlySet<unknown> = new Set<PromoteEvent['type']>([
   'promoted',
 ]);
 
-/**
- * Returns the document as a promotion event, or undefined if its type is unknown. An unknown type is no
- * error, because a later release may add progress events.
- */
+/** An unknown type is no error, because a later release may add progress events. */
 function readPromoteEvent(document: unknown): PromoteEvent | undefined {
   return PROMOTE_EVENTS.has((document as { readonly type?: unknown } | null)?.type)
     ? (document as PromoteEvent)

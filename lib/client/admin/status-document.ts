@@ -70,9 +70,8 @@ export interface StatusDocument {
     readonly targetUrl: string;
   } | null;
   /**
-   * Says why the node is fenced (taken out of service). It is null if the node is not fenced.
-   *
-   * `isForeign` is true if the node is fenced because its upstream belongs to another cluster.
+   * Why the node is fenced, or null if it is not. `isForeign` is true if the reason is that its upstream
+   * belongs to another cluster.
    */
   readonly fence: { readonly kind: string; readonly reason: string; readonly isForeign?: boolean } | null;
   /** The state of automatic failover. It is null without an arbiter. */
@@ -93,7 +92,7 @@ export interface StatusDocument {
     readonly reason: string | null;
   };
   /**
-   * The names of the node's salvage files, which hold writes that a failover left out of the cluster's log.
+   * The names of the node's salvage files, which hold writes that the new primary lacked after a failover.
    */
   readonly salvage: readonly string[];
   /** This is false if the caller's token is a monitor's, or is limited to prefixes. */

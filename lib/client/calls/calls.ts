@@ -25,8 +25,8 @@ import { warnOnce } from '../warnings.ts';
 import { type ValueFields, base64Of, bytesIn, bytesOf, isBytes, sendable, textOf } from './bytes.ts';
 
 /**
- * The client limits its requests in flight for each lane separately. So writes that wait for a primary do not
- * hold up reads, and a burst of writes does not hold up the renewal of a lock.
+ * The client limits its requests in flight by lane. So writes that wait for a primary do not hold up reads,
+ * and a burst of writes does not hold up the renewal of a lock.
  */
 export type RequestLane = 'read' | 'write' | 'lock' | 'transaction';
 
@@ -126,7 +126,7 @@ export function getVersions(
 export function set(key: string, value: string | Uint8Array, options: SetOptions): Call<Written> {
   const { expires, ack } = options;
   const ttl = ttlOf(options);
-  // Send a set with `expires` as a batch of one, because only `/batch` accepts an absolute expiry time.
+  // Only `/batch` accepts an absolute expiry time.
   if (expires !== undefined) {
     return { ...batch([{ set: key, value, expires, ...batchCondition(options) }], options), read: writtenIn };
   }
@@ -358,8 +358,7 @@ function readValueOf<Value>(
 
 function writtenIn(_body: Uint8Array, headers: ResponseHeaders): Written {
   const level = headers.get('shiplog-ack') ?? 'local';
-  // At `ack=memory` the node responds before the write has a log position, so return null. The position in
-  // the headers is only the node's current one.
+  // At `ack=memory` the write has no position yet. The one in the headers is only the node's current one.
   if (level === 'memory') return { position: null, ack: level };
   const position = positionIn(headers);
   if (level === 'local') return { position, ack: level };
@@ -367,10 +366,7 @@ function writtenIn(_body: Uint8Array, headers: ResponseHeaders): Written {
   return { position, ack: Number(level) };
 }
 
-/**
- * Returns the position of the key's last write, from the ETag. If there is no ETag, it falls back to the
- * `Shiplog-Position` header.
- */
+/** Returns the position of the key's last write. */
 function positionIn(headers: ResponseHeaders): string {
   const etag = headers.get('etag') ?? '';
   return (

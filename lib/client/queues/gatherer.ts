@@ -40,14 +40,10 @@ interface Group<Item, Result> {
   length: number;
 }
 
-/**
- * One request carries at most this many calls. A larger burst is split into several requests, so that the
- * node can work on the first while the program prepares the next.
- */
+/** A larger burst is split, so that the node can work on one request while the program prepares the next. */
 const CALLS_MAX = 1_000;
 /**
- * One request carries at most this many characters of keys and values. A character takes up to three bytes in
- * UTF-8, and even then the request stays within a node's size limit for a batch.
+ * The characters of keys and values in one request. Even at three bytes each, they fit into a node's batch.
  */
 const LENGTH_MAX = 1 << 20;
 /** While new requests have to wait anyway, the gatherer collects calls for this long, not for one turn. */
@@ -145,8 +141,7 @@ function unchanged(result: unknown): unknown {
 }
 
 /**
- * Returns whether a request was refused, with nothing written, because of its size or because of a single
- * call in it. An example is an increment above its `max`.
+ * Returns whether a request was refused, with nothing written, because of its size or of a single call in it.
  */
 function maySucceedInParts(error: unknown): boolean {
   if (!isShiplogError(error) || error.code === 'bad-config') return false;
