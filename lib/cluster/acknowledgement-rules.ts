@@ -3,9 +3,9 @@ import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { AcknowledgementsOptions, ConfirmedMember, RollCall } from '../write/acknowledgements.ts';
 import type { ClusterOptions } from './cluster-options.ts';
+import type { FailoverPolicy } from './failover-policy.ts';
 import type { MemberList } from './membership/member-list.ts';
 import type { Downstream } from './replication/downstream.ts';
-import type { HolderFence } from './read-leases/holder-fence.ts';
 import type { LeaseGranter } from './read-leases/lease-granter.ts';
 
 export interface AcknowledgementRulesDependencies {
@@ -16,9 +16,7 @@ export interface AcknowledgementRulesDependencies {
   readonly downstream: () => Downstream | undefined;
   /** Returns undefined while the node has no open log. */
   readonly ackBoundKeeper: () => Pick<AckBoundKeeper, 'mayAcknowledge'> | undefined;
-  /** Returns undefined if the node has no arbiter. */
-  readonly holders: () => Pick<HolderFence, 'ids'> | undefined;
-  readonly stallReason: () => string | undefined;
+  readonly policy: () => Pick<FailoverPolicy, 'holders' | 'stallReason'>;
 }
 
 const NO_WRITE_LSN = -1;
@@ -28,7 +26,7 @@ const UNANSWERED: RollCall = { answerCount: () => 0 };
 export function acknowledgementRules(
   dependencies: AcknowledgementRulesDependencies,
 ): AcknowledgementsOptions {
-  const { node, downstream, ackBoundKeeper, stallReason } = dependencies;
+  const { node, downstream, ackBoundKeeper, policy } = dependencies;
   return {
     clock: node.environment.clock,
     others: () => downstream()?.membership.confirmedMembers ?? unconfirmedMembers(dependencies),
@@ -39,7 +37,7 @@ export function acknowledgementRules(
     beginRollCall: () => downstream()?.rollCalls.begin() ?? UNANSWERED,
     failover: node.arbiter && {
       mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(dependencies),
-      stallReason,
+      stallReason: () => policy().stallReason,
     },
     mayAcknowledge: (lsn, isReplicated) => ackBoundKeeper()?.mayAcknowledge(lsn, isReplicated) ?? false,
   };
@@ -52,8 +50,8 @@ function checkLeases(leases: LeaseGranter | undefined): boolean {
   return false;
 }
 
-function hasHolders({ holders }: AcknowledgementRulesDependencies): boolean {
-  return (holders()?.ids?.length ?? 0) > 0;
+function hasHolders({ policy }: AcknowledgementRulesDependencies): boolean {
+  return (policy().holders?.ids?.length ?? 0) > 0;
 }
 
 function unconfirmedMembers({

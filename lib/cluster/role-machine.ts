@@ -1,8 +1,6 @@
 /**
  * Defines the role of a node as a pure state machine: (state, event) → {state, effects}. The class `Role`
  * holds the current state and executes the effects.
- *
- * In names, "promised" means that this node has voted to make some node the primary.
  */
 import { assert, unreachable } from '../base/errors.ts';
 

@@ -33,8 +33,8 @@ export interface AdminServiceDependencies extends Pick<
   | 'following'
   | 'epochs'
   | 'fencing'
-  | 'failover'
-  | 'arbitration'
+  | 'coordinator'
+  | 'policy'
   | 'replacement'
   | 'dropMember'
 > {
@@ -53,7 +53,7 @@ export class AdminService implements AdminApi {
 
   async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
     const { environment, logger } = this.#dependencies.node;
-    const { role, facts, following, epochs, failover, arbitration } = this.#dependencies;
+    const { role, facts, following, epochs, coordinator, policy } = this.#dependencies;
     const progress = new EventEmitter();
     // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or stops
     // reading.
@@ -65,8 +65,8 @@ export class AdminService implements AdminApi {
       facts,
       following,
       epochs,
-      failover,
-      claims: arbitration?.claims,
+      coordinator,
+      claims: policy.claims,
     };
     const promotion = new Promotion(dependencies, options, (event) => progress.emit('event', event));
     void promotion.run().then(() => progress.emit('end'));
@@ -108,27 +108,23 @@ export class AdminService implements AdminApi {
   }
 
   async rejoin(): Promise<void> {
-    const { role, generation, fencing, failover, replacement } = this.#dependencies;
+    const { role, generation, fencing, coordinator, replacement } = this.#dependencies;
     const { state } = role;
     const { engine } = generation;
     if (state === 'following' && engine?.tableHealth.finding?.isSound === false) {
       const change = { kind: 'other', activity: 'replacing its table' } as const;
-      return failover.exclusivelySoon(change, () => replacement.replaceTable());
+      return coordinator.exclusivelySoon(change, () => replacement.replaceTable());
     }
     if (state !== 'diverged' || engine === undefined) {
       throw new ShiplogError('bad-request', `this node is ${state}: it needs no rejoin`);
     }
     fencing.setRejoinAllowed(true);
     role.apply('rejoin-allowed');
-    failover.wake();
+    coordinator.wake();
   }
 
   async setFailoverPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
-    const { arbitration } = this.#dependencies;
-    if (arbitration === undefined) {
-      throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
-    }
-    return arbitration.setPaused(isPaused);
+    return this.#dependencies.policy.setPaused(isPaused);
   }
 
   async finishUpgrade(): Promise<void> {
@@ -142,10 +138,10 @@ export class AdminService implements AdminApi {
   }
 
   async untilSuccessor(waitMsMax: number): Promise<void> {
-    await this.#dependencies.arbitration?.untilSuccessor(waitMsMax);
+    await this.#dependencies.policy.untilSuccessor(waitMsMax);
   }
 
   async resign(timeoutMs: number = LIMITS.resignationMs): Promise<void> {
-    await this.#dependencies.arbitration?.resign(timeoutMs);
+    await this.#dependencies.policy.resign(timeoutMs);
   }
 }

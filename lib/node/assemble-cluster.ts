@@ -7,12 +7,14 @@
  */
 import { Broadcast } from '../base/async/broadcast.ts';
 import { acknowledgementRules } from '../cluster/acknowledgement-rules.ts';
-import { Arbitration } from '../cluster/auto-failover/arbitration.ts';
+import { AutoFailover } from '../cluster/auto-failover/auto-failover.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import { ControlLoop } from '../cluster/control/control-loop.ts';
 import { DeferredSaves } from '../cluster/deferred-saves.ts';
 import { EpochChanges } from '../cluster/promotion/epoch-changes.ts';
-import { Failover } from '../cluster/promotion/failover.ts';
+import { PromotionCoordinator } from '../cluster/promotion/promotion-coordinator.ts';
+import { manualFailover } from '../cluster/promotion/manual-failover.ts';
+import type { FailoverPolicy } from '../cluster/failover-policy.ts';
 import { Fencing } from '../cluster/promotion/fencing.ts';
 import { Following } from '../cluster/promotion/following.ts';
 import { NodeFacts } from '../cluster/promotion/node-facts.ts';
@@ -30,7 +32,7 @@ import { commitsWrites } from '../cluster/role-machine.ts';
 import { Role } from '../cluster/role.ts';
 import { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import { LongLeases } from '../cluster/read-leases/long-leases.ts';
-import { StepReads } from '../cluster/read-leases/step-reads.ts';
+import { LeasedReads } from '../cluster/read-leases/leased-reads.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { WriteProbe } from '../storage/write-probe.ts';
@@ -71,7 +73,7 @@ export interface ClusterComponents {
   readonly earlyMark: EarlyMark;
   readonly upstream: UpstreamLink;
   readonly upstreamAddress: UpstreamAddress;
-  readonly step: StepReads;
+  readonly step: LeasedReads;
   readonly readGate: ReadGate;
   readonly replacement: DataReplacement;
   readonly time: ClusterTime;
@@ -81,9 +83,8 @@ export interface ClusterComponents {
   readonly fencing: Fencing;
   readonly following: Following;
   readonly epochs: EpochChanges;
-  readonly failover: Failover;
-  /** Runs automatic failover. It is undefined if the node has no arbiter. */
-  readonly arbitration: Arbitration | undefined;
+  readonly coordinator: PromotionCoordinator;
+  readonly policy: FailoverPolicy;
   /** Removes a node from the member list and from the primary's followers. */
   readonly dropMember: (nodeId: string) => Promise<void>;
 }
@@ -140,8 +141,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
       members,
       downstream: () => generation.downstream,
       ackBoundKeeper: () => generation.current?.ackBoundKeeper,
-      holders: () => arbitration?.awaited,
-      stallReason: () => arbitration?.stallReason,
+      policy: () => policy,
     }),
   );
   const earlyMark: EarlyMark = new EarlyMark({
@@ -163,17 +163,14 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     lastHeartbeat: () => upstream.lastHeartbeat,
     downstream: {
       members,
-      askMembers: () => failover.askBriefly(),
+      askMembers: () => coordinator.askBriefly(),
       onConfirmed: () => minAppliedChanges.fire(),
-      fence: () => arbitration?.awaited,
+      fence: () => policy.holders,
       longLeases,
       earlyMark,
-      mayStreamEarly: (nodeId) => arbitration?.mayStreamEarly(nodeId) === true,
+      mayStreamEarly: (nodeId) => policy.mayStreamEarly(nodeId),
     },
-    archiving: {
-      mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
-      hasRecord: () => arbitration?.status().record != null,
-    },
+    policy: () => policy,
     extendWritePath: options.extendWritePath,
   });
   role.changes.listen(() => generation.current?.archiving?.noteRole(role.state));
@@ -207,7 +204,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     upstreamAddress,
     replacement,
     keepsStep,
-    failoverReport: () => arbitration?.report(),
+    failoverReport: () => policy.report(),
     isArchiveContested: () => generation.current?.archiving?.isContested === true,
   });
   const following = new Following({
@@ -240,14 +237,14 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     keepsStep,
   });
 
-  // ——— failover ———
+  // ——— promotions ———
 
   const deferredSaves = new DeferredSaves({ directory, members, role, upstream });
   const dropMember = async (nodeId: string): Promise<void> => {
     await members.remove(nodeId);
     generation.downstream?.followers.forget(nodeId);
   };
-  const failover: Failover = new Failover({
+  const coordinator: PromotionCoordinator = new PromotionCoordinator({
     environment: node.environment,
     logger,
     members,
@@ -259,8 +256,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     replacement,
     dropMember,
     earlyMark,
-    claims: () => arbitration?.claims,
-    onPeerState: (peer) => arbitration?.notePeer(peer),
+    policy: () => policy,
     onPeerTime: (timeMs, roundTripMs) => time.notePeer(timeMs, roundTripMs),
   });
   const upstreamEvents: UpstreamEvents = new UpstreamEvents({
@@ -276,47 +272,48 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     fencing,
     idChange,
     fullDisk,
-    failover,
+    coordinator,
     onHeartbeat: (heartbeat) => generation.current?.archiving?.noteHeartbeat(heartbeat),
   });
 
   // ——— reads ———
 
   const readGate = new ReadGate({ directory, role, generation, upstreamAddress, replacement });
-  const step = new StepReads({ node, role, generation, upstream, keepsStep, minAppliedChanges });
+  const step = new LeasedReads({ node, role, generation, upstream, keepsStep, minAppliedChanges });
 
-  // ——— automatic failover ———
+  // ——— the failover policy ———
 
-  const arbitration: Arbitration | undefined =
-    arbiter &&
-    new Arbitration({
-      arbiter,
-      file: failoverFile!,
-      node,
-      directory,
-      members,
-      role,
-      generation,
-      upstream,
-      step,
-      facts,
-      fencing,
-      following,
-      epochs,
-      failover,
-      dropMember,
-      earlyMark,
-      writeProbe: options.writeProbe,
-      hasArchive: node.archive !== undefined,
-      isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
-    });
+  const policy: FailoverPolicy =
+    arbiter === undefined
+      ? manualFailover({ role, facts, fencing, earlyMark })
+      : new AutoFailover({
+          arbiter,
+          file: failoverFile!,
+          node,
+          directory,
+          members,
+          role,
+          generation,
+          upstream,
+          step,
+          facts,
+          fencing,
+          following,
+          epochs,
+          coordinator,
+          dropMember,
+          earlyMark,
+          writeProbe: options.writeProbe,
+          hasArchive: node.archive !== undefined,
+          isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
+        });
 
   const control = new ControlLoop({
     clock,
     logger,
     role,
-    failover,
-    arbitration,
+    coordinator,
+    policy,
     runHousekeeping: () => {
       deferredSaves.retry();
       generation.current?.ackBoundKeeper.beginPause();
@@ -343,8 +340,8 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     fencing,
     following,
     epochs,
-    failover,
-    arbitration,
+    coordinator,
+    policy,
     dropMember,
   };
 }

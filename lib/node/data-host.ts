@@ -1,11 +1,11 @@
 /** Supplies the services with the facts that they need about this node. */
-import type { Arbitration } from '../cluster/auto-failover/arbitration.ts';
+import type { FailoverPolicy } from '../cluster/failover-policy.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
 import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
 import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import type { Role } from '../cluster/role.ts';
-import type { StepReads } from '../cluster/read-leases/step-reads.ts';
+import type { LeasedReads } from '../cluster/read-leases/leased-reads.ts';
 import type { DataHost } from '../services/data-services.ts';
 import type { Transport } from '../env/network/transport.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
@@ -29,8 +29,8 @@ export interface DataHostDependencies {
   readonly upstream: Pick<UpstreamLink, 'status'>;
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly readGate: ReadGate;
-  readonly step: StepReads;
-  readonly arbitration: Pick<Arbitration, 'status'> | undefined;
+  readonly step: LeasedReads;
+  readonly policy: Pick<FailoverPolicy, 'status'>;
   readonly acknowledgements: Acknowledgements;
 }
 
@@ -66,8 +66,8 @@ export function dataHostOf(dependencies: DataHostDependencies): DataHost {
     members: () => members.all,
     upstreamUrl: () => upstreamAddress.url,
     upstreamStatus: () => upstream.status,
-    hasArbiter: dependencies.arbitration !== undefined,
-    expectsFailover: () => dependencies.arbitration?.status().isPossible === true,
+    hasArbiter: node.arbiter !== undefined,
+    expectsFailover: () => dependencies.policy.status()?.isPossible === true,
 
     triggers: [step.minAppliedChanges, role.changes],
     untilEverywhere: (lsn, key) => step.untilEverywhere(lsn, key),

@@ -15,17 +15,16 @@ import { POSITION_ZERO, formatPosition } from '../protocol/position.ts';
 import type { Engine, EngineOptions } from '../storage/engine.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { ArchiveFacts } from '../storage/directory/identity.ts';
-import { type ArchivingNeeds, OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
+import { OpenGeneration, type OpenGenerationOptions } from './open-generation.ts';
 
 /** `GenerationSlot` supplies or completes these groups of options when it opens a generation. */
-type DerivedGroup = 'role' | 'clocks' | 'engine' | 'archiving';
+type DerivedGroup = 'role' | 'clocks' | 'engine' | 'saveArchivedIn';
 
 export interface GenerationSlotOptions extends Omit<OpenGenerationOptions, DerivedGroup> {
   readonly role: Pick<Role, 'state' | 'failure' | 'fail'>;
   readonly fullDisk: FullDiskPolicy;
   readonly earlyMark: Pick<EarlyMark, 'remove'>;
   readonly freeBytes: EngineOptions['freeBytes'];
-  readonly archiving: Omit<ArchivingNeeds, 'saveArchivedIn'>;
 }
 
 /**
@@ -67,7 +66,7 @@ export class GenerationSlot implements CurrentGeneration {
 
   async open(): Promise<void> {
     assert(this.#open === undefined, 'another generation is open');
-    const { role, directory, freeBytes, archiving } = this.#options;
+    const { role, directory, freeBytes } = this.#options;
     this.#open = await OpenGeneration.open({
       ...this.#options,
       role: { mayCommit: () => this.#mayCommit(), isHandingOver: () => role.state === 'handing-over' },
@@ -80,7 +79,7 @@ export class GenerationSlot implements CurrentGeneration {
         isEnding: () => isEnding(role.state),
         onFailed: (error) => role.fail(error),
       },
-      archiving: { ...archiving, saveArchivedIn: (facts) => this.#saveArchivedIn(facts) },
+      saveArchivedIn: (facts) => this.#saveArchivedIn(facts),
     }).catch((error: unknown) => {
       // If the node fails during the log replay, `error` only says that the replay was aborted. Throw the
       // cause of the node's failure instead.

@@ -8,7 +8,7 @@ import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-documen
 import type { NodeStatus } from '../protocol/status-document.ts';
 import type { TransportRequest, TransportResponse } from '../env/network/transport.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
-import type { StepReadsApi } from '../cluster/read-leases/step-reads-api.ts';
+import type { LeasedReadsApi } from '../cluster/read-leases/leased-reads-api.ts';
 import type { NodeImports } from '../services/import/import-api.ts';
 import type { NodePast } from '../services/past/past-api.ts';
 import type { Reads, ShownFills } from '../services/read-api.ts';
@@ -23,7 +23,7 @@ export interface NodeApi {
 
   readonly reads: Reads;
   readonly fills: ShownFills;
-  readonly step: StepReadsApi;
+  readonly step: LeasedReadsApi;
   readonly watches: NodeWatches;
   readonly writes: Writes;
   readonly routing: WriteRouting;

@@ -1,8 +1,8 @@
 /** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
 import { messageOf } from '../base/errors.ts';
-import type { Arbitration } from '../cluster/auto-failover/arbitration.ts';
+import type { FailoverPolicy } from '../cluster/failover-policy.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
-import type { Failover } from '../cluster/promotion/failover.ts';
+import type { PromotionCoordinator } from '../cluster/promotion/promotion-coordinator.ts';
 import type { VoteBook } from '../cluster/promotion/vote-book.ts';
 import type { MemberList, Member } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
@@ -11,7 +11,7 @@ import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { commitsWrites, isEnding, servesReads, UNPROVEN } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
 import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
-import type { StepReads } from '../cluster/read-leases/step-reads.ts';
+import type { LeasedReads } from '../cluster/read-leases/leased-reads.ts';
 import { KeyCensus } from '../services/keys/key-census.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
 import { sleep } from '../env/time/clock.ts';
@@ -55,11 +55,11 @@ export interface NodeReportOptions {
   readonly upstream: Pick<UpstreamLink, 'status' | 'lagMs'>;
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly readGate: Pick<ReadGate, 'notReady'>;
-  readonly step: Pick<StepReads, 'doubt' | 'isInStep'>;
+  readonly step: Pick<LeasedReads, 'doubt' | 'isInStep'>;
   readonly replacement: Pick<DataReplacement, 'tasks' | 'snapshotFailure'>;
   readonly salvage: Pick<SalvageKeeper, 'pending' | 'list'>;
-  readonly failover: Pick<Failover, 'failureReason'>;
-  readonly arbitration: Pick<Arbitration, 'status'> | undefined;
+  readonly coordinator: Pick<PromotionCoordinator, 'failureReason'>;
+  readonly policy: Pick<FailoverPolicy, 'status'>;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
   readonly extension: Pick<NodeExtension, 'metricReadings'> | undefined;
   /**
@@ -184,7 +184,7 @@ export class NodeReport {
       followers: this.#followers(),
       promise: book.latest,
       fence: directory.identity.fence,
-      failover: this.#options.arbitration?.status() ?? null,
+      failover: this.#options.policy.status(),
       archive: this.role === 'primary' ? this.#withFoundingWarning(archiving?.status() ?? null) : null,
       checks: this.#options.checkSources().flatMap((source) => source?.checks() ?? []),
       formats: this.#formats(),
@@ -272,7 +272,7 @@ export class NodeReport {
   }
 
   #upstreamStatus(): UpstreamStatus | null {
-    const { upstream, directory, upstreamAddress, generation, replacement, failover } = this.#options;
+    const { upstream, directory, upstreamAddress, generation, replacement, coordinator } = this.#options;
     const upstreamUrl = upstreamAddress.url;
     const { engine } = generation;
     if (upstreamUrl === null) return null;
@@ -297,7 +297,7 @@ export class NodeReport {
         replacement.snapshotFailure?.reason ??
         directory.identity.fence?.reason ??
         status?.lastError ??
-        (connected ? null : (failover.failureReason ?? null)),
+        (connected ? null : (coordinator.failureReason ?? null)),
     };
   }
 

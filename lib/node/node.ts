@@ -13,15 +13,12 @@
 import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { namesOf } from '../cluster/auto-failover/holder-plan.ts';
-import { membersInDoubt } from '../cluster/auto-failover/proof/epoch-renewal.ts';
-import type { PeerState } from '../cluster/promotion/peer-state.ts';
 import { lookForRivals } from '../cluster/promotion/primary-start.ts';
 import { VoteBook } from '../cluster/promotion/vote-book.ts';
 import { MemberList } from '../cluster/membership/member-list.ts';
 import { FailoverFile } from '../cluster/record/failover-file.ts';
 import { type RoleEvent, type RoleState, isEnding } from '../cluster/role-machine.ts';
-import type { StepReads } from '../cluster/read-leases/step-reads.ts';
+import type { LeasedReads } from '../cluster/read-leases/leased-reads.ts';
 import { type DataServices, createDataServices } from '../services/data-services.ts';
 import { BearerTransport } from '../env/network/bearer-transport.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
@@ -59,7 +56,7 @@ const CLONE_RETRY_MS = 200;
 export class Node implements NodeApi {
   readonly reads: NodeApi['reads'];
   readonly fills: NodeApi['fills'];
-  readonly step: StepReads;
+  readonly step: LeasedReads;
   readonly watches: NodeApi['watches'];
   readonly writes: NodeApi['writes'];
   readonly routing: NodeApi['routing'];
@@ -132,7 +129,7 @@ export class Node implements NodeApi {
       },
     });
     const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
-    const { replacement, idChange, facts, fencing, epochs, failover, arbitration, fullDisk } = this.#cluster;
+    const { replacement, idChange, facts, fencing, epochs, coordinator, policy, fullDisk } = this.#cluster;
     this.#snapshots = new SnapshotService({
       store: () => generation.engine?.store,
       logStartLsn: () => generation.engine?.wal.start.lsn ?? 0,
@@ -156,7 +153,7 @@ export class Node implements NodeApi {
       upstreamAddress,
       readGate,
       step,
-      arbitration,
+      policy,
       acknowledgements,
     });
     // Exports keep their temporary copies in the snapshot directory. It is emptied at each start, so leftover
@@ -188,8 +185,8 @@ export class Node implements NodeApi {
       role,
       generation,
       readGate,
-      failover,
-      arbitration,
+      coordinator,
+      policy,
       clock: environment.clock,
       snapshots: this.#snapshots,
       routing: this.#data.routing,
@@ -225,7 +222,7 @@ export class Node implements NodeApi {
       generation,
       upstreamAddress,
       idChange,
-      failover,
+      coordinator,
     });
     const stateChecks = new StateChecks({ ...this.#cluster, node: options, directory, members });
     const diskChecks =
@@ -235,7 +232,7 @@ export class Node implements NodeApi {
             path: directory.path,
             generation,
             writeProbe: this.#writeProbe,
-            fault: () => arbitration?.fault,
+            fault: () => policy.facts?.fault,
           })
         : undefined;
     this.report = new NodeReport({
@@ -253,8 +250,8 @@ export class Node implements NodeApi {
       step,
       replacement,
       salvage: this.#cluster.salvage,
-      failover,
-      arbitration,
+      coordinator,
+      policy,
       snapshots: this.#snapshots,
       extension: this.extension,
       time: this.#cluster.time,
@@ -264,7 +261,7 @@ export class Node implements NodeApi {
         generation.current,
         stateChecks,
         diskChecks,
-        arbitration,
+        policy,
         ...(options.checkSources ?? []),
       ],
     });
@@ -315,7 +312,7 @@ export class Node implements NodeApi {
       await node.#snapshots.start();
       await node.#cluster.salvage.list();
       node.#firstEvent = await node.#recovery.run();
-      node.#cluster.arbitration?.resumeTerm();
+      node.#cluster.policy.resumeTerm();
       node.#directoryMonitor.start();
       return node;
     } catch (error) {
@@ -363,33 +360,14 @@ export class Node implements NodeApi {
   }
 
   async #beginAsPrimary(): Promise<void> {
-    const { arbitration } = this.#cluster;
     const { environment, logger } = this.#options;
     const cloneWarning = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
     for (;;) {
       const peers = await lookForRivals(this.#cluster, cloneWarning);
       if (this.#state !== 'starting') return;
-      if (peers !== undefined) {
-        return arbitration === undefined
-          ? this.#resumeWithoutArbiter(peers)
-          : arbitration.restart.begin(peers);
-      }
+      if (peers !== undefined) return this.#cluster.policy.resumeAsPrimary(peers);
       await sleep(environment.clock, CLONE_RETRY_MS);
     }
-  }
-
-  /** The previous process may have had an arbiter, and streamed early. Only an operator can open an epoch now. */
-  #resumeWithoutArbiter(peers: readonly PeerState[]): void {
-    const { role, facts, fencing, earlyMark } = this.#cluster;
-    const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
-    if (inDoubt.length > 0) {
-      return fencing.fence(
-        'lost-data',
-        `this node did not stop cleanly while it had an arbiter, so ${namesOf(inDoubt)} may have more of the log: promote a node`,
-      );
-    }
-    earlyMark.resolve();
-    role.apply('recovered-as-primary');
   }
 
   // ——— identity and options ———

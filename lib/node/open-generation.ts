@@ -5,6 +5,7 @@
  * An engine works on one generation: a database, plus the log of the writes that came after it.
  */
 import type { ArchiveOptions } from '../archive/archive-options.ts';
+import type { FailoverPolicy } from '../cluster/failover-policy.ts';
 import { Downstream, type DownstreamOptions } from '../cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../cluster/replication/log-retainer.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
@@ -58,7 +59,8 @@ export interface OpenGenerationOptions {
   readonly clocks: ClockListeners;
   readonly engine: Pick<EngineOptions, 'freeBytes' | 'keepsLog' | 'isEnding' | 'onFailed'>;
   readonly downstream: DownstreamNeeds;
-  readonly archiving: ArchivingNeeds;
+  readonly saveArchivedIn: ArchivingOptions['saveArchivedIn'];
+  readonly policy: () => Pick<FailoverPolicy, 'facts' | 'status'>;
   readonly extendWritePath: (path: WritePath) => WritePathExtension | undefined;
 }
 
@@ -79,13 +81,6 @@ type DownstreamNeeds = Pick<
   Required<DownstreamOptions>,
   'members' | 'askMembers' | 'onConfirmed' | 'fence' | 'longLeases' | 'earlyMark' | 'mayStreamEarly'
 >;
-
-export interface ArchivingNeeds extends Pick<ArchivingOptions, 'saveArchivedIn'> {
-  /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
-  readonly mayArchive: () => boolean;
-  /** Returns true once this node has seen a leader record in its arbiter. */
-  readonly hasRecord: () => boolean;
-}
 
 /** Keeps the whole log. This applies until the node knows how much log its followers need. */
 const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
@@ -334,7 +329,9 @@ export class OpenGeneration {
 
   #newArchiving(archive: ArchiveOptions): Archiving {
     const { node, directory, time } = this.#options;
-    const { mayArchive, hasRecord, saveArchivedIn } = this.#options.archiving;
+    const { policy, saveArchivedIn } = this.#options;
+    // An unproven process may be a clone, or may run on a disk that was rolled back.
+    const mayArchive = (): boolean => policy().facts?.isProven !== false;
     const { clusterId, wal, store, table } = this.engine;
     const sharesName = node.arbiter?.url.split('?')[0] === archive.store.url.split('?')[0];
     return new Archiving({
@@ -342,7 +339,7 @@ export class OpenGeneration {
       directory,
       saveArchivedIn,
       admitEncryption: () => this.#downstream?.knownWrites.admit('encryptedArchive'),
-      awaitsRecord: () => sharesName && !hasRecord(),
+      awaitsRecord: () => sharesName && policy().status()?.record == null,
       isToldWhatToKeep: () => this.#primaryNeededAfterLsn !== undefined,
       source: {
         environment: node.environment,

@@ -10,7 +10,6 @@ import {
 } from '../storage/snapshot/snapshot-service.ts';
 import { readSnapshotHeaders } from '../storage/snapshot/snapshot-headers.ts';
 import { writeLevelIn } from '../cluster/membership/known-writes.ts';
-import { SUCCEED_ROUTE } from '../cluster/auto-failover/resignation.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import { ROWS_PATH, SharedRowsRoute } from '../cluster/bootstrap/shared-rows.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
@@ -22,7 +21,7 @@ import type { PeerApi } from './node-api.ts';
 
 export interface PeerServiceDependencies extends Pick<
   ClusterComponents,
-  'role' | 'generation' | 'readGate' | 'failover' | 'arbitration'
+  'role' | 'generation' | 'readGate' | 'coordinator' | 'policy'
 > {
   readonly clock: Clock;
   readonly snapshots: Pick<SnapshotService, 'serve'>;
@@ -86,10 +85,11 @@ export class PeerService implements PeerApi {
     if (path === ROWS_PATH) return this.#sharedRows.serve(request);
     if (path === FILLS_PATH) return this.#dependencies.fills.serve(request);
     if (path === EPOCH_PATH) return serveEpoch(request, this.#dependencies.readGate.readableEngine());
-    const { arbitration } = this.#dependencies;
-    if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.resignation.serve(request);
+    const { policy, coordinator } = this.#dependencies;
     const answer =
-      path === undefined ? undefined : await this.#dependencies.failover.servePeer(path, request);
+      path === undefined
+        ? undefined
+        : await (policy.servePeer(path, request) ?? coordinator.servePeer(path, request));
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);
   }

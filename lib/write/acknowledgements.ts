@@ -317,7 +317,7 @@ export class Acknowledgements implements AckPolicy {
     for (const [level, waiters] of this.#lists) {
       for (const waiter of waiters.splice(0)) {
         // The write succeeds if at least one replica has it, and its ack level asks for no more than `heldBy`
-        // replicas. The level `step` asks for all in-sync replicas. Their number is unknown here, so require
+        // replicas. The level `step` asks for all replicas in step. Their number is unknown here, so require
         // all replicas to be safe.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);

@@ -6,7 +6,7 @@ import type {
   ForwardedWrite,
   WriteRoute,
 } from '../../lib/cluster/forwarding/forwarded-write.ts';
-import type { StepReadsApi } from '../../lib/cluster/read-leases/step-reads-api.ts';
+import type { LeasedReadsApi } from '../../lib/cluster/read-leases/leased-reads-api.ts';
 import type { BatchWrite, WriteDurability, WriteRequest, Writes } from '../../lib/services/write-api.ts';
 import type { NodeApi, PeerApi } from '../../lib/node/node-api.ts';
 import { type ByteRange, decodeOperations } from '../../lib/protocol/operation-codec.ts';
@@ -110,11 +110,11 @@ export class NodeStubs {
   }
 
   /** Lets the node count as in step with a cluster, apart from these changes. */
-  step(changes: Partial<StepReadsApi> = {}): void {
+  step(changes: Partial<LeasedReadsApi> = {}): void {
     this.#stepStubs.restore();
     const inStep = { isSure: true, untilSure: () => Promise.resolve() };
     for (const [name, value] of Object.entries({ ...inStep, ...changes })) {
-      this.#stepStubs.stub(this.#node.step, name as keyof StepReadsApi).value(value);
+      this.#stepStubs.stub(this.#node.step, name as keyof LeasedReadsApi).value(value);
     }
   }
 }

@@ -1,10 +1,11 @@
 /** Tells an operator why no node could take over now. This module is pure. */
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import { namesOf } from '../membership/member-list.ts';
 import type { LeaderRecord } from '../record/leader-record.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { type Pause, forbidsTakeover } from '../record/pause.ts';
 import { type Reading, describeReading } from '../record/reading.ts';
-import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+import type { ReplicaFacts } from './holder-plan.ts';
 
 export type Obstacle = FailoverStatus['obstacles'][number];
 

@@ -2,6 +2,7 @@
  * Decides which replicas the primary waits for, and which leader record it writes. All functions are pure.
  */
 import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { namesOf } from '../membership/member-list.ts';
 import type { LeaderRecord } from '../record/leader-record.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
 import { type Pause, isLaterPause } from '../record/pause.ts';
@@ -154,8 +155,4 @@ function reasonToWait(facts: HolderFacts): string | undefined {
   return unconvinced.length === 0
     ? undefined
     : `the primary makes the record again once ${namesOf(unconvinced)} can follow it and find none either`;
-}
-
-export function namesOf(replicas: readonly Pick<ReplicaFacts, 'name'>[]): string {
-  return replicas.map(({ name }) => name).join(', ');
 }

@@ -34,7 +34,7 @@ export interface LeaderRecordKeeperDependencies extends ReplicaSurveyDependencie
   readonly register: LeaderRecordRegister;
   readonly proof: Pick<Proof, 'accept' | 'isProven'>;
   readonly fencing: Pick<Fencing, 'fence'>;
-  readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
+  readonly coordinator: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
   readonly dropMember: (nodeId: string) => Promise<void>;
   readonly isToldToStop: () => boolean;
 }
@@ -152,8 +152,8 @@ export class LeaderRecordKeeper {
 
   /** A primary leaves the leader record alone while it promotes itself, and while its disk hangs. */
   get #isInCharge(): boolean {
-    const { facts, failover, awaited } = this.#dependencies;
-    return commitsWrites(facts.state) && failover.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
+    const { facts, coordinator, awaited } = this.#dependencies;
+    return commitsWrites(facts.state) && coordinator.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
   }
 
   /**
@@ -170,7 +170,7 @@ export class LeaderRecordKeeper {
    */
   stepDownIfReplaced(): boolean {
     const epoch = this.#epoch!;
-    const { register, members, fencing, failover } = this.#dependencies;
+    const { register, members, fencing, coordinator } = this.#dependencies;
     const { known, reading } = register;
     if (reading.kind === 'foreign' && reading.isReplacement) {
       fencing.fence('conflict', describeReading(reading));
@@ -186,7 +186,7 @@ export class LeaderRecordKeeper {
         ? `the arbiter names ${nameOf(known.primary, members)} as the primary of epoch ${known.epoch.number}`
         : "another process with this node's id has written the arbiter's record",
     );
-    failover.wake();
+    coordinator.wake();
     return true;
   }
 

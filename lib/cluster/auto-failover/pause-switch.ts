@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
-import type { Failover } from '../promotion/failover.ts';
+import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import type { NodeFacts } from '../promotion/node-facts.ts';
 import type { PeerState } from '../promotion/peer-state.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
@@ -19,7 +19,7 @@ export interface PauseSwitchDependencies {
   readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
   readonly facts: Pick<NodeFacts, 'nodeId'>;
   readonly members: Pick<MemberList, 'all'>;
-  readonly failover: Pick<Failover, 'peers'>;
+  readonly coordinator: Pick<PromotionCoordinator, 'peers'>;
   readonly file: FailoverFile;
   readonly register: LeaderRecordRegister;
 }
@@ -28,10 +28,10 @@ export async function switchPause(
   dependencies: PauseSwitchDependencies,
   isPaused: boolean,
 ): Promise<FailoverPauseOutcome> {
-  const { node, facts, members, failover, file, register } = dependencies;
+  const { node, facts, members, coordinator, file, register } = dependencies;
   const { clock } = node.environment;
   const ask = (asked: readonly Member[]): Promise<ReadonlyMap<string, PeerState>> =>
-    failover.peers.askStates(asked.map(({ url }) => url));
+    coordinator.peers.askStates(asked.map(({ url }) => url));
   let unreached = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId);
 
   // Learn of the latest change first, because the new one needs a higher count.

@@ -18,7 +18,7 @@ import type { Member } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { HEALTH_FAULTS, type HealthFault, isClearlyFit } from '../record/fitness.ts';
-import type { StepReadsApi } from '../read-leases/step-reads-api.ts';
+import type { LeasedReadsApi } from '../read-leases/leased-reads-api.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import { type ResignationFacts, planResignation } from './resignation-plan.ts';
 import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
@@ -45,7 +45,7 @@ export interface ResignationDependencies extends ReplicaSurveyDependencies, Prom
   readonly assertRule: AssertRule;
   readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
   readonly facts: NodeFacts;
-  readonly step: Pick<StepReadsApi, 'untilSure'>;
+  readonly step: Pick<LeasedReadsApi, 'untilSure'>;
   readonly file: Pick<FailoverFile, 'pause'>;
 }
 

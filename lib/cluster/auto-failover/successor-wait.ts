@@ -5,11 +5,12 @@
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
-import type { Failover } from '../promotion/failover.ts';
+import { namesOf } from '../membership/member-list.ts';
+import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import type { NodeFacts } from '../promotion/node-facts.ts';
 import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
-import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+import type { ReplicaFacts } from './holder-plan.ts';
 import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
 import { mayBecomeSuccessor } from './resignation-plan.ts';
 import type { WriteStall } from './write-stall.ts';
@@ -19,7 +20,7 @@ export interface SuccessorWaitDependencies extends ReplicaSurveyDependencies {
   readonly logger: Logger;
   readonly arbiterUrl: string;
   readonly facts: NodeFacts;
-  readonly failover: Pick<Failover, 'peers'>;
+  readonly coordinator: Pick<PromotionCoordinator, 'peers'>;
   readonly file: Pick<FailoverFile, 'pause'>;
   readonly register: Pick<LeaderRecordRegister, 'reading' | 'swapFailure'>;
   readonly stall: Pick<WriteStall, 'reason'>;
@@ -67,7 +68,7 @@ function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitDep
  * asks them, because a node that has just started may not have connected yet.
  */
 async function findCandidates(dependencies: SuccessorWaitDependencies): Promise<string | undefined> {
-  const { facts, members, failover, arbiterUrl, stall } = dependencies;
+  const { facts, members, coordinator, arbiterUrl, stall } = dependencies;
   // A holder that keeps all writes from succeeding is not worth more waiting. It can take over after the stop.
   const blocksWrites = ({ isAwaited, isGone }: ReplicaFacts): boolean =>
     isAwaited && isGone && stall.reason !== undefined;
@@ -75,7 +76,7 @@ async function findCandidates(dependencies: SuccessorWaitDependencies): Promise<
     (replica) => !replica.neverTakesOver && !blocksWrites(replica),
   );
   const asked = members.all.filter(({ nodeId }) => replicas.some((replica) => replica.nodeId === nodeId));
-  const states = await failover.peers.askStates(asked.map(({ url }) => url));
+  const states = await coordinator.peers.askStates(asked.map(({ url }) => url));
   const candidates = replicas.filter(({ nodeId }) => {
     const peer = states.get(nodeId);
     // A replica that works through a backlog may answer late, but its stream shows that it is running.

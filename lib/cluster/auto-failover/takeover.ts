@@ -14,7 +14,7 @@ import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { Swap } from '../promotion/claim-plan.ts';
 import { epochNumbersOf, nextEpochNumber } from '../promotion/epoch-numbers.ts';
-import type { Failover } from '../promotion/failover.ts';
+import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import type { NodeFacts } from '../promotion/node-facts.ts';
 import type { PeerState } from '../promotion/peer-state.ts';
 import type { Vote } from '../promotion/vote-book.ts';
@@ -45,7 +45,7 @@ export interface TakeoverDependencies {
   readonly generation: Pick<CurrentGeneration, 'downstream'>;
   readonly upstream: Pick<UpstreamLink, 'primaryContactMs' | 'promisedUntilMs'>;
   readonly proof: Pick<Proof, 'isProven' | 'attempt'>;
-  readonly failover: Failover;
+  readonly coordinator: PromotionCoordinator;
   readonly file: FailoverFile;
   readonly register: LeaderRecordRegister;
   readonly reports: MemberReports;
@@ -104,7 +104,7 @@ export class Takeover {
    * is due.
    */
   async attempt(): Promise<number> {
-    const { register, facts, members, failover, assertRule } = this.#dependencies;
+    const { register, facts, members, coordinator, assertRule } = this.#dependencies;
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
     const untilSuspectedMs = this.#shortTimeoutMs - this.#silence.measureMs();
     if (!this.isAble || !isMember || register.known === null || untilSuspectedMs > 0) {
@@ -112,7 +112,8 @@ export class Takeover {
       return untilSuspectedMs > 0 ? untilSuspectedMs : ASK_MS;
     }
     const barredMs = this.#nowMs() - (this.#barrier?.foundMs ?? Number.NEGATIVE_INFINITY);
-    if (barredMs < LIMITS.heartbeatIntervalMs || failover.changeUnderWay?.kind === 'promotion') return ASK_MS;
+    if (barredMs < LIMITS.heartbeatIntervalMs || coordinator.changeUnderWay?.kind === 'promotion')
+      return ASK_MS;
     const [reading, peers] = await Promise.all([register.nextReading(), this.#askMembers()]);
     const record = reading.kind === 'current' ? reading.record : register.known;
     const plan = planTakeover({
@@ -152,8 +153,8 @@ export class Takeover {
   }
 
   #isRefusing(nodeId: string): boolean {
-    const { members, failover } = this.#dependencies;
-    return members.all.some((member) => member.nodeId === nodeId && failover.peers.isRefusing(member.url));
+    const { members, coordinator } = this.#dependencies;
+    return members.all.some((member) => member.nodeId === nodeId && coordinator.peers.isRefusing(member.url));
   }
 
   /** On a slow link, the time for the members' answers grows by as much as the lease has grown. */
@@ -165,41 +166,41 @@ export class Takeover {
   }
 
   async #askMembers(): Promise<readonly PeerState[]> {
-    const { node, facts, members, failover } = this.#dependencies;
+    const { node, facts, members, coordinator } = this.#dependencies;
     const urls = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId).map(({ url }) => url);
     // A silent primary uses up the whole wait. So the last wait before the timeout is made to end with it.
     const leftMs = this.#failoverAfterMs - this.#silence.measureMs();
     const askMs = this.#askMs;
     const waitMs = leftMs < 2 * askMs ? Math.max(leftMs, askMs) : askMs;
-    const answers = await failover.peers.askStates(urls, sleep(node.environment.clock, waitMs));
+    const answers = await coordinator.peers.askStates(urls, sleep(node.environment.clock, waitMs));
     return [...answers.values()].filter(({ clusterId }) => clusterId === facts.clusterId);
   }
 
   async #takeOver(swap: Swap, peers: readonly PeerState[]): Promise<void> {
-    const { node, facts, failover } = this.#dependencies;
-    await failover.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
+    const { node, facts, coordinator } = this.#dependencies;
+    await coordinator.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
       if (!this.isAble || this.#silence.measureMs() < this.#shortTimeoutMs) return;
       const own = facts.peerState();
       const numbers = epochNumbersOf([own, ...peers]);
       const vote: Vote = {
         kind: 'failover',
         epoch: {
-          number: nextEpochNumber(facts, failover.book, numbers),
+          number: nextEpochNumber(facts, coordinator.book, numbers),
           id: randomId(node.environment.random),
         },
         targetNodeId: own.nodeId,
         targetUrl: own.url,
       };
-      await failover.book.cast(vote);
+      await coordinator.book.cast(vote);
       const silentMs = Math.round(this.#silence.measureMs());
-      const { kind } = await failover.succeed({
+      const { kind } = await coordinator.succeed({
         kind: 'failover',
         epoch: vote.epoch,
         peers,
         swap,
         isStillAble: () => this.isAble,
       });
-      if (kind === 'refused') return failover.giveUp(vote);
+      if (kind === 'refused') return coordinator.giveUp(vote);
       node.logger.warn('the primary is gone: this node takes over', { silentMs });
       this.#endOldLeases(peers);
     });
@@ -219,12 +220,15 @@ export class Takeover {
    * while this node is still trying, and its writes wait for this node.
    */
   async #turnToWinner(): Promise<void> {
-    const { node, facts, members, register, failover } = this.#dependencies;
+    const { node, facts, members, register, coordinator } = this.#dependencies;
     const { known } = register;
     const winner = members.all.find(({ nodeId }) => nodeId === known?.primary && nodeId !== facts.nodeId);
     if (winner === undefined || facts.peerState().history.find(known!.epoch.id) !== undefined) return;
-    const answers = await failover.peers.askStates([winner.url], sleep(node.environment.clock, this.#askMs));
-    for (const peer of answers.values()) failover.receiveState(peer);
+    const answers = await coordinator.peers.askStates(
+      [winner.url],
+      sleep(node.environment.clock, this.#askMs),
+    );
+    for (const peer of answers.values()) coordinator.receiveState(peer);
   }
 
   #nowMs(): number {

@@ -2,8 +2,9 @@
  * Notices that the primary can't acknowledge writes, because a holder is gone and the leader record still
  * names it. Clients then get an error that says why, instead of waiting for their timeouts.
  */
+import { namesOf } from '../membership/member-list.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+import type { ReplicaFacts } from './holder-plan.ts';
 
 /** A swap on a fast arbiter may take this long before writes are refused. */
 const STALLED_AFTER_MS = 1_500;

@@ -225,7 +225,7 @@ export class DataReplacement implements ReplacementApi {
     await this.#open();
     // The snapshot may show that a promotion has finished. Remove this node's votes for such promotions. If
     // the disk is full, leave the votes for later: waiting for space would delay reads.
-    await fullDisk.trySave('note what became of a promise', async () => {
+    await fullDisk.trySave('note what became of a vote', async () => {
       await fulfilVotes(book, generation.engine);
       if (book.hasVotedForPeer) {
         await directory.changeIdentity({ kind: 'note', facts: { installedUnder: book.latest!.epoch.id } });

@@ -11,8 +11,8 @@ import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { TICK_MS, endOfPauseMs } from '../../env/time/ticks.ts';
-import type { Arbitration } from '../auto-failover/arbitration.ts';
-import type { Failover } from '../promotion/failover.ts';
+import type { FailoverPolicy } from '../failover-policy.ts';
+import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { type ControlTask, type ControlTaskFacts, nextDueMs, planControlTasks } from './control-task-plan.ts';
@@ -21,9 +21,8 @@ export interface ControlLoopDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly role: Pick<Role, 'state' | 'fail'>;
-  readonly failover: Pick<Failover, 'poll' | 'news'>;
-  /** This is undefined if the node has no arbiter. */
-  readonly arbitration: Arbitration | undefined;
+  readonly coordinator: Pick<PromotionCoordinator, 'poll' | 'news'>;
+  readonly policy: Pick<FailoverPolicy, 'news' | 'facts' | 'sample' | 'perform' | 'stop'>;
   readonly runHousekeeping: () => void;
 }
 
@@ -42,16 +41,16 @@ export class ControlLoop {
   }
 
   start(): void {
-    const { failover, arbitration } = this.#dependencies;
-    failover.news.listen(() => this.#wake('poll'));
-    arbitration?.news.listen(() => this.#wake('keep-record', 'take-over'));
+    const { coordinator, policy } = this.#dependencies;
+    coordinator.news.listen(() => this.#wake('poll'));
+    policy.news.listen(() => this.#wake('keep-record', 'take-over'));
     this.#turn();
   }
 
   /** Call this once the node is stopping or has failed. Resolves when no control task runs any more. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    this.#dependencies.arbitration?.stop();
+    this.#dependencies.policy.stop();
     await Promise.all(this.#running.values());
   }
 
@@ -72,23 +71,9 @@ export class ControlLoop {
   }
 
   #gather(nowMs: number): ControlTaskFacts {
-    const { role, arbitration } = this.#dependencies;
-    if (nowMs >= this.#sampleDueMs) {
-      this.#sampleDueMs = endOfPauseMs(
-        nowMs,
-        arbitration === undefined ? LIMITS.heartbeatIntervalMs : TICK_MS,
-      );
-      arbitration?.sample();
-    }
-    return {
-      state: role.state,
-      running: new Set(this.#running.keys()),
-      arbitration: arbitration && {
-        isProven: arbitration.proof.isProven,
-        isInStartupCheck: arbitration.proof.isInStartupCheck,
-        fault: arbitration.fault,
-      },
-    };
+    const { role, policy } = this.#dependencies;
+    if (nowMs >= this.#sampleDueMs) this.#sampleDueMs = endOfPauseMs(nowMs, policy.sample());
+    return { state: role.state, running: new Set(this.#running.keys()), autoFailover: policy.facts };
   }
 
   #begin(task: ControlTask): void {
@@ -122,31 +107,15 @@ export class ControlLoop {
   }
 
   #perform(task: ControlTask): Promise<number> | number {
-    const { failover, arbitration, runHousekeeping } = this.#dependencies;
+    const { coordinator, policy, runHousekeeping } = this.#dependencies;
     switch (task) {
       case 'upkeep':
         runHousekeeping();
         return LIMITS.heartbeatIntervalMs;
       case 'poll':
-        return failover.poll();
-      case 'keep-record':
-        return arbitration!.keepRecord();
-      case 'take-over':
-        return arbitration!.takeOver();
-      case 'hand-over':
-        return arbitration!.resignation.becauseOf(arbitration!.fault!);
-      case 'prove':
-        return arbitration!.restart.prove();
-      case 'challenge':
-        return arbitration!.proof.challenge();
-      case 'check-archive':
-        return arbitration!.proof.checkArchive();
-      case 'check-arbiter':
-        return arbitration!.arbiterCheck.tryWrite();
-      case 'check-witness':
-        return arbitration!.witnessCheck.ask();
-      case 'object':
-        return arbitration!.objector.poll();
+        return coordinator.poll();
+      default:
+        return policy.perform(task);
     }
   }
 

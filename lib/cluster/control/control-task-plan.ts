@@ -1,6 +1,6 @@
 /** Decides which control tasks a node runs to find, remain or replace the primary. This module is pure. */
 import { TICK_MS, lastTickMs } from '../../env/time/ticks.ts';
-import type { HealthFault } from '../record/fitness.ts';
+import type { AutoFailoverFacts, AutoFailoverTask } from '../failover-policy.ts';
 import { type RoleState, commitsWrites } from '../role-machine.ts';
 
 export type ControlTask =
@@ -8,38 +8,14 @@ export type ControlTask =
   | 'upkeep'
   /** Asks the peers for their states. A primary looks for a rival, and any other node for the primary. */
   | 'poll'
-  /** Keeps the holders in the leader record true. */
-  | 'keep-record'
-  /** Replaces the primary if it is silent. */
-  | 'take-over'
-  /** Gives the role of an unhealthy primary to a fitter holder. */
-  | 'hand-over'
-  /** Decides whether a restarted primary may go on. */
-  | 'prove'
-  /** Asks through the arbiter whether any node objects to this process as the primary. */
-  | 'challenge'
-  /** Looks whether the archive has more than this node. */
-  | 'check-archive'
-  /** Tries whether the arbiter takes a write. */
-  | 'check-arbiter'
-  /** Asks a witness for its own checks. */
-  | 'check-witness'
-  /** Answers the challenge of another process. */
-  | 'object';
+  | AutoFailoverTask;
 
 export interface ControlTaskFacts {
   readonly state: RoleState;
   /** The control tasks that are still under way. */
   readonly running: ReadonlySet<ControlTask>;
   /** This is undefined if the node has no arbiter. */
-  readonly arbitration: ArbitrationFacts | undefined;
-}
-
-export interface ArbitrationFacts {
-  readonly isProven: boolean;
-  /** True if this process wants to lead, and its peers alone can't prove it. */
-  readonly isInStartupCheck: boolean;
-  readonly fault: HealthFault | undefined;
+  readonly autoFailover: AutoFailoverFacts | undefined;
 }
 
 /** Each of these control tasks may swap the leader record, so only one of them runs at a time. */
@@ -49,10 +25,10 @@ const SWAPPING: readonly ControlTask[] = ['keep-record', 'take-over'];
 const ROUTINE: readonly ControlTask[] = ['upkeep', 'poll', 'keep-record', 'object'];
 
 /** Returns the control tasks that the node may begin now. */
-export function planControlTasks({ state, running, arbitration }: ControlTaskFacts): readonly ControlTask[] {
+export function planControlTasks({ state, running, autoFailover }: ControlTaskFacts): readonly ControlTask[] {
   const tasks: ControlTask[] = ['upkeep', 'poll'];
-  if (arbitration !== undefined) {
-    tasks.push(...tasksWithArbiter(state, arbitration), 'check-arbiter', 'check-witness');
+  if (autoFailover !== undefined) {
+    tasks.push(...tasksWithArbiter(state, autoFailover), 'check-arbiter', 'check-witness');
   }
   const isSwapping = SWAPPING.some((task) => running.has(task));
   return tasks.filter((task) => !running.has(task) && !(isSwapping && SWAPPING.includes(task)));
@@ -74,7 +50,7 @@ export function nextDueMs(task: ControlTask, nowMs: number, pauseMs: number): nu
 
 function tasksWithArbiter(
   state: RoleState,
-  { isProven, isInStartupCheck, fault }: ArbitrationFacts,
+  { isProven, isInStartupCheck, fault }: AutoFailoverFacts,
 ): ControlTask[] {
   const tasks: ControlTask[] = isInStartupCheck ? ['object', 'challenge', 'check-archive'] : ['object'];
   if (state === 'proving') return [...tasks, 'prove'];

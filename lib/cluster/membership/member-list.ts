@@ -239,3 +239,7 @@ function matches(
     known.nodeId === nodeId && known.name === name && known.url === url && known.writeLevel === writeLevel
   );
 }
+
+export function namesOf(members: readonly Pick<Member, 'name'>[]): string {
+  return members.map(({ name }) => name).join(', ');
+}

@@ -168,7 +168,7 @@ export class Membership {
    * - The follower is not a cluster member, and a node with another id has connected with its name and URL.
    * - The follower is a cluster member, and this node is a replica. Members replicate only from the primary.
    *
-   * On the primary, removing members is left to `Failover`.
+   * On the primary, removing members is left to `PromotionCoordinator`.
    */
   forgetDepartedFollowers(): void {
     const { followers, isPrimary } = this.#options;

@@ -1,6 +1,6 @@
 /**
  * Sends the `/peer/…` requests for a change of primary, and chooses which nodes to ask. On the receiving
- * node, `FailoverRequests` handles the requests.
+ * node, `PromotionRequests` handles the requests.
  *
  * A node is identified by the id in its answer, never by its URL. URLs are unreliable: machines can swap
  * addresses, and with tunnels one URL can lead to different nodes from different machines. Even this node's
@@ -9,6 +9,7 @@
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { NodeFacts } from './node-facts.ts';
+import type { FailoverPolicy } from '../failover-policy.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -53,8 +54,7 @@ export interface PeerQuestionsDependencies {
    * Is called with each peer's reading of the cluster's shared clock. That clock decides when keys expire.
    */
   readonly onPeerTime: (timeMs: number, roundTripMs: number) => void;
-  /** Is called with each state that another node has sent or answered. */
-  readonly onPeerState: (peer: PeerState) => void;
+  readonly policy: () => Pick<FailoverPolicy, 'notePeer'>;
 }
 
 export class PeerQuestions {
@@ -260,7 +260,7 @@ export class PeerQuestions {
     const others = await this.#othersAt(urls, enough);
     for (const peer of others) {
       if (peer.nodeId === nodeId) this.onOwnId(peer);
-      else this.#dependencies.onPeerState(peer);
+      else this.#dependencies.policy().notePeer(peer);
     }
     return new Map(others.flatMap((peer) => (peer.nodeId === nodeId ? [] : [[peer.nodeId, peer] as const])));
   }

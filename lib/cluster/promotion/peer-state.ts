@@ -107,7 +107,7 @@ const FIELD_WORDS = new Map<unknown, string>([
   ['clusterId', 'its cluster'],
   ['members', 'its members'],
   ['end', 'the end of its log'],
-  ['promises', 'its promises'],
+  ['promises', 'its votes'],
   ['heard', 'what it heard of the primary'],
 ]);
 
@@ -197,7 +197,7 @@ function parseHistory(value: unknown): EpochHistory {
  */
 export function parseVote(value: unknown): Vote {
   const vote = validated(PEER_VOTE, value);
-  if (vote === undefined) throw invalidState('a promise');
+  if (vote === undefined) throw invalidState('a vote');
   return vote;
 }
 

@@ -14,7 +14,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { EpochClaims } from './epoch-claims.ts';
+import type { FailoverPolicy } from '../failover-policy.ts';
 import type { FenceKind, Fencing } from './fencing.ts';
 import { type FollowingPlan, choosePrimary, planFollowing } from './following-plan.ts';
 import type { Following } from './following.ts';
@@ -34,8 +34,7 @@ export interface PrimarySearchDependencies {
   readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
   readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
-  /** Returns the part that puts a new epoch into the leader record, or undefined without an arbiter. */
-  readonly claims: () => EpochClaims | undefined;
+  readonly policy: () => Pick<FailoverPolicy, 'claims'>;
   /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
   readonly succeed: (candidacy: Candidacy) => Promise<SuccessionOutcome>;
@@ -258,7 +257,7 @@ export class PrimarySearch {
       ) {
         continue;
       }
-      this.#dependencies.logger.info('the promotion that this node was promised to was given up', {
+      this.#dependencies.logger.info('the promotion that this node had voted for was given up', {
         epoch: vote.epoch.number,
         target: vote.targetUrl,
       });
@@ -312,7 +311,7 @@ export class PrimarySearch {
     //
     // With an arbiter, the leader record decides between epochs instead, and the number must be higher than
     // its own.
-    const claims = this.#dependencies.claims();
+    const claims = this.#dependencies.policy().claims;
     const number = Math.max(ended.nextEpoch.number, (claims?.recordedEpochNumber ?? 0) + 1);
     const epoch = { number, id: randomId(this.#dependencies.environment.random) };
     if (!(await this.#openAfterHandover(epoch, [...asked.values()]))) return;

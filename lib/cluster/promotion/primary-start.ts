@@ -1,6 +1,6 @@
 /** Checks whether a node that was the primary when it last ran has been replaced or cloned since. */
 import type { LogOnce } from '../../env/observe/log-once.ts';
-import type { Failover } from './failover.ts';
+import type { PromotionCoordinator } from './promotion-coordinator.ts';
 import { findClone } from './find-clone.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
@@ -10,7 +10,7 @@ import type { PeerState } from './peer-state.ts';
 export interface PrimaryStartDependencies {
   readonly facts: NodeFacts;
   readonly following: Pick<Following, 'yieldToClone'>;
-  readonly failover: Failover;
+  readonly coordinator: PromotionCoordinator;
 }
 
 /**
@@ -19,12 +19,12 @@ export interface PrimaryStartDependencies {
  * @returns the peers' states if they hold nothing against this node, and otherwise undefined.
  */
 export async function lookForRivals(
-  { facts, following, failover }: PrimaryStartDependencies,
+  { facts, following, coordinator }: PrimaryStartDependencies,
   waiting: LogOnce,
 ): Promise<readonly PeerState[] | undefined> {
   const { state } = facts;
-  const hasMovedOn = (): boolean => facts.state !== state || failover.changeUnderWay?.kind === 'promotion';
-  const answers = await failover.peers.askOthers();
+  const hasMovedOn = (): boolean => facts.state !== state || coordinator.changeUnderWay?.kind === 'promotion';
+  const answers = await coordinator.peers.askOthers();
   if (hasMovedOn()) return undefined;
   const own = facts.peerState();
   const clone = findClone(own, answers, (nodeId) => facts.isStreamingTo(nodeId));
@@ -36,7 +36,7 @@ export async function lookForRivals(
     // A peer with a longer log in the same epoch normally shows that this node has lost data. But a clone is
     // probably the real primary, so its replicas are expected to be ahead of this node.
     const isRival = clone === undefined || judgePeer(own, peer).kind !== 'ahead';
-    if (isRival && failover.judgeRival(peer)) return undefined;
+    if (isRival && coordinator.judgeRival(peer)) return undefined;
   }
   if (clone === undefined || clone.primary !== undefined) return peers;
   waiting.note(clone.reason);

@@ -207,7 +207,7 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
   const obstacle = own.isFollowing ? undefined : voteAgainst(own, primary);
   if (obstacle !== undefined) {
     const what =
-      `${own.name} has promised itself to ${obstacle.targetUrl} for epoch ${obstacle.epoch.number}, ` +
+      `${own.name} has voted for ${obstacle.targetUrl} in epoch ${obstacle.epoch.number}, ` +
       `and can't follow ${primary.name}, the running primary, until that promotion has ended`;
     return {
       ...refuse(

@@ -38,7 +38,7 @@ import type { RoleChange } from './change-lock.ts';
 import type { EpochChanges } from './epoch-changes.ts';
 import type { EpochClaims } from './epoch-claims.ts';
 import { epochNumbersOf, nextEpochNumber } from './epoch-numbers.ts';
-import type { Failover } from './failover.ts';
+import type { PromotionCoordinator } from './promotion-coordinator.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
@@ -86,7 +86,7 @@ export interface PromotionDependencies {
   readonly facts: NodeFacts;
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'untilEnded'>;
-  readonly failover: Failover;
+  readonly coordinator: PromotionCoordinator;
   /** This is undefined if the node has no arbiter. */
   readonly claims: EpochClaims | undefined;
 }
@@ -94,7 +94,7 @@ export interface PromotionDependencies {
 export class Promotion {
   readonly #dependencies: PromotionDependencies;
   readonly #facts: NodeFacts;
-  readonly #failover: Failover;
+  readonly #coordinator: PromotionCoordinator;
   readonly #options: PromoteOptions;
   readonly #emit: (event: PromoteEvent) => void;
 
@@ -105,41 +105,41 @@ export class Promotion {
   ) {
     this.#dependencies = dependencies;
     this.#facts = dependencies.facts;
-    this.#failover = dependencies.failover;
+    this.#coordinator = dependencies.coordinator;
     this.#options = options;
     this.#emit = emit;
   }
 
   /** Runs the promotion to its end. A failure is reported as a `refused` event, and not thrown. */
   async run(): Promise<void> {
-    this.#failover.peers.beginPromotion();
+    this.#coordinator.peers.beginPromotion();
     try {
       const judged = await this.#plan();
       this.#emit({ type: 'plan', plan: judged.plan });
       if (this.#options.isDryRun) return;
       const refusal = this.#refusalOf(judged, []);
       if (refusal !== null) return this.#refuse(refusal);
-      await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
+      await this.#coordinator.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
       if (isFailedAssertion(error)) this.#dependencies.role.fail(error);
       this.#refuse(this.#refusalFrom(error));
-      // This node may have voted for itself before the error. Wake `Failover`, which will either finish the
+      // This node may have voted for itself before the error. Wake `PromotionCoordinator`, which will either finish the
       // promotion or withdraw that vote.
-      this.#failover.wake();
+      this.#coordinator.wake();
     } finally {
-      this.#failover.peers.endPromotion();
+      this.#coordinator.peers.endPromotion();
     }
   }
 
   async #plan(): Promise<JudgedPromotion> {
     // If another promotion of this node is already running, any refusal must name that promotion as its
     // reason. The normal checks would see the half-finished promotion, and report a misleading reason.
-    const isUnderWay = this.#failover.changeUnderWay?.kind === 'promotion';
+    const isUnderWay = this.#coordinator.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
     return {
       ...judged,
-      plan: { ...judged.plan, refusal: this.#refusalFrom(this.#failover.busyWith(PROMOTING)) },
+      plan: { ...judged.plan, refusal: this.#refusalFrom(this.#coordinator.busyWith(PROMOTING)) },
     };
   }
 
@@ -172,7 +172,7 @@ export class Promotion {
     const reading = this.#dependencies.claims?.read();
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
-    for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
+    for (const state of [peerState, ...this.#coordinator.strangers]) this.#addMembers(members, state);
     const mayBeForgotten =
       this.#dependencies.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
     const otherUrls = [
@@ -189,7 +189,7 @@ export class Promotion {
       );
       const urls = [...memberUrls, ...otherUrls].filter((url) => !askedUrls.has(url));
       for (const url of urls) askedUrls.add(url);
-      for (const answer of (await this.#failover.peers.askStates(urls)).values()) {
+      for (const answer of (await this.#coordinator.peers.askStates(urls)).values()) {
         states.set(answer.nodeId, answer);
       }
       for (const answer of states.values()) {
@@ -205,7 +205,9 @@ export class Promotion {
     // A node that has no record of a promotion for which it got votes may have been rolled back. Or it
     // answered just before that promotion began, so ask it again.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
-    for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
+    for (const answer of (
+      await this.#coordinator.peers.askStates(rolledBack.map(({ url }) => url))
+    ).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
     }
     return {
@@ -291,7 +293,7 @@ export class Promotion {
       case 'failover':
       case 'forced':
         if (this.#ownEndedEpoch() !== undefined) {
-          return this.#open('switchover', this.#failover.book.own!, asked, null, []);
+          return this.#open('switchover', this.#coordinator.book.own!, asked, null, []);
         }
         return this.#failOver(asked);
     }
@@ -303,7 +305,7 @@ export class Promotion {
    */
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.#facts;
-    const { own } = this.#failover.book;
+    const { own } = this.#coordinator.book;
     return ended !== undefined && ended.targetNodeId === nodeId && own?.epoch.id === ended.nextEpoch.id
       ? ended.nextEpoch
       : undefined;
@@ -315,7 +317,7 @@ export class Promotion {
     if (!force || !isAccepted('unknown', acceptLoss)) await this.#dependencies.claims?.requireWritable();
     // The primary refuses a number that it has used for a promotion, even for one that it has given up.
     const vote = this.#newVote('switchover', answers, primary.promisedMax);
-    await this.#failover.book.cast(vote);
+    await this.#coordinator.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} stops accepting writes and finishes the pending ones`);
     const waiting = new AbortController();
     const waits = [this.#awaitHandover(primary, vote, waiting.signal)];
@@ -342,7 +344,7 @@ export class Promotion {
   /** Asks the primary to end its epoch, and waits for that record in this node's log. */
   async #awaitHandover(primary: PeerState, vote: Vote, signal: AbortSignal): Promise<HandoverOutcome> {
     try {
-      await this.#failover.peers.askHandover(primary, vote.epoch);
+      await this.#coordinator.peers.askHandover(primary, vote.epoch);
     } catch (error) {
       // Give up only if the primary explicitly refused, which proves that it did not end its epoch. After any
       // other error the outcome is unknown, so wait and see whether the epoch-end record arrives.
@@ -381,7 +383,7 @@ export class Promotion {
   async #failOver({ members: known, answers: before, newcomers, arbiter }: Asked): Promise<void> {
     const isPrimary = this.#facts.state === 'primary';
     const vote = this.#newVote('failover', before);
-    await this.#failover.book.cast(vote);
+    await this.#coordinator.book.cast(vote);
     if (!isPrimary) await this.#dependencies.following.pause();
     this.#step(
       'collecting-promises',
@@ -488,7 +490,7 @@ export class Promotion {
     let busy: ShiplogError | undefined;
     const ask = async (member: Member): Promise<void> => {
       try {
-        const state = await this.#failover.peers.askVote(member, vote, this.#options.force);
+        const state = await this.#coordinator.peers.askVote(member, vote, this.#options.force);
         if (state.nodeId === member.nodeId && state.promises.at(-1)?.epoch.id === vote.epoch.id) {
           answers.set(member.nodeId, state);
         }
@@ -524,7 +526,7 @@ export class Promotion {
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>, usedNumber = 0): Vote {
     const own = this.#facts.peerState();
     const numbers = epochNumbersOf([own, ...answers.values()]);
-    const number = nextEpochNumber(this.#facts, this.#failover.book, [...numbers, usedNumber]);
+    const number = nextEpochNumber(this.#facts, this.#coordinator.book, [...numbers, usedNumber]);
     return {
       kind,
       epoch: { number, id: randomId(this.#dependencies.environment.random) },
@@ -538,9 +540,9 @@ export class Promotion {
    * never complete. Only then is it safe to tell the other members to resume replication.
    */
   async #giveUp(vote: Vote, members: readonly Member[]): Promise<void> {
-    await this.#failover.giveUp(vote);
+    await this.#coordinator.giveUp(vote);
     const others = members.filter((member) => member.nodeId !== this.#facts.nodeId);
-    await Promise.all(others.map((member) => this.#failover.peers.askWithdraw(member, vote.epoch)));
+    await Promise.all(others.map((member) => this.#coordinator.peers.askWithdraw(member, vote.epoch)));
   }
 
   async #open(
@@ -551,7 +553,7 @@ export class Promotion {
     warnings: readonly string[],
   ): Promise<void> {
     this.#step('opening', `opening epoch ${vote.epoch.number}`);
-    const outcome = await this.#failover.succeed({
+    const outcome = await this.#coordinator.succeed({
       kind,
       epoch: vote.epoch,
       peers: [...answers.values()],

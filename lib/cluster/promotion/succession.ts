@@ -12,6 +12,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { PromoteOptions, PromotionKind } from '../../protocol/promotion-document.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { EpochChanges } from './epoch-changes.ts';
+import type { FailoverPolicy } from '../failover-policy.ts';
 import type { Claim, EpochClaims } from './epoch-claims.ts';
 import type { Fencing } from './fencing.ts';
 import type { Following } from './following.ts';
@@ -23,8 +24,7 @@ export interface SuccessionDependencies {
   readonly fencing: Pick<Fencing, 'untilIdle'>;
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'openEpoch'>;
-  /** Returns the part that puts a new epoch into the leader record, or undefined without an arbiter. */
-  readonly claims: () => EpochClaims | undefined;
+  readonly policy: () => Pick<FailoverPolicy, 'claims'>;
   /** Sends this node's state to all members. */
   readonly announce: () => Promise<void>;
 }
@@ -60,7 +60,7 @@ export async function succeed(
 ): Promise<SuccessionOutcome> {
   const { logger, facts, epochs } = dependencies;
   const { epoch, consent, lostCount = 0 } = candidacy;
-  const claims = dependencies.claims();
+  const claims = dependencies.policy().claims;
   let overridden: string | undefined;
   try {
     if (claims !== undefined) overridden = await claimAndWait(dependencies, claims, candidacy);

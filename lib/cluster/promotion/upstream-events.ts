@@ -9,7 +9,7 @@ import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { Failover } from './failover.ts';
+import type { PromotionCoordinator } from './promotion-coordinator.ts';
 import type { Fencing } from './fencing.ts';
 import { fulfilVotes } from './fulfil-votes.ts';
 import type { AnnouncedPosition, VoteBook } from './vote-book.ts';
@@ -34,7 +34,7 @@ export interface UpstreamEventsOptions {
   readonly fencing: Pick<Fencing, 'diverge'>;
   readonly idChange: NodeIdChange;
   readonly fullDisk: FullDiskPolicy;
-  readonly failover: Pick<Failover, 'peers' | 'wake' | 'changeUnderWay' | 'exclusively'>;
+  readonly coordinator: Pick<PromotionCoordinator, 'peers' | 'wake' | 'changeUnderWay' | 'exclusively'>;
   readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
 }
 
@@ -55,7 +55,7 @@ export class UpstreamEvents implements UpstreamListener {
     this.#positionSaveFailure = new LogOnce(logger, 'what the primary announced could not be written down');
     this.#voteRemovalFailure = new LogOnce(
       logger,
-      'the promise to a promotion that has succeeded could not be removed',
+      'the vote for a promotion that has succeeded could not be removed',
     );
   }
 
@@ -187,9 +187,9 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   onRefused(error: ShiplogError): void {
-    const { node, role, upstream, fencing, failover } = this.#options;
+    const { node, role, upstream, fencing, coordinator } = this.#options;
     if (role.state !== 'following') return;
-    if (failover.changeUnderWay !== undefined && error.code === 'position-gone') return;
+    if (coordinator.changeUnderWay !== undefined && error.code === 'position-gone') return;
     switch (error.code) {
       case 'position-gone':
         node.logger.warn("the upstream no longer has this node's position: fetching a snapshot", {
@@ -199,10 +199,10 @@ export class UpstreamEvents implements UpstreamListener {
       case 'history-diverged':
       case 'follower-ahead':
         upstream.noteRefused();
-        // Leave the conflict to `Failover`. It compares the epoch histories of all members to decide whether
+        // Leave the conflict to `PromotionCoordinator`. It compares the epoch histories of all members to decide whether
         // this node or the upstream has the wrong log.
         node.logger.warn('the upstream has another history', { code: error.code, reason: error.message });
-        return failover.wake();
+        return coordinator.wake();
       case 'duplicate-node':
         upstream.noteRefused();
         return void this.#resolveDuplicateId(error).catch((cause: unknown) => {
@@ -220,19 +220,19 @@ export class UpstreamEvents implements UpstreamListener {
    * two data directories must be a copy.
    */
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
-    const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;
+    const { directory, role, generation, upstream, upstreamAddress, idChange, coordinator } = this.#options;
     const url = upstreamAddress.url!;
     // A node is also refused as a duplicate if the URL that it follows leads back to itself. Check for that
     // case, because a new id would not fix it.
-    const isOwn = await failover.peers.isOwn(url);
+    const isOwn = await coordinator.peers.isOwn(url);
     const mayChange = (): boolean =>
-      role.state === 'following' && upstreamAddress.url === url && failover.changeUnderWay === undefined;
-    // Keep the id, and let `Failover` reconnect, in these cases:
+      role.state === 'following' && upstreamAddress.url === url && coordinator.changeUnderWay === undefined;
+    // Keep the id, and let `PromotionCoordinator` reconnect, in these cases:
     // - This node is connecting to itself.
     // - This node is changing its role or its upstream.
     // If the id really is a duplicate, the next refusal calls this method again.
-    if (isOwn || !mayChange()) return failover.wake();
-    await failover.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
+    if (isOwn || !mayChange()) return coordinator.wake();
+    await coordinator.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;
       await idChange.takeNewId(`${url} says: ${message}`);
       await upstreamAddress.set(url, followsPrimary);

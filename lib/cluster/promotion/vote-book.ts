@@ -2,8 +2,7 @@
  * Stores this node's votes for promotions. Also stores the highest log position that the primary has
  * announced to this node. Both are on disk before this node reports them to another node.
  *
- * A vote's "target" is the node to be promoted. In files, requests and messages, a vote is called a
- * "promise", as in promises.json and /peer/promise.
+ * A vote's "target" is the node to be promoted.
  *
  * A vote ends in one of two ways:
  * - The target withdraws it.

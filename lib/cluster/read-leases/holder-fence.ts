@@ -2,8 +2,8 @@ import type { Broadcast } from '../../base/async/broadcast.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 
 /**
- * Tells `LeaseGranter` what automatic failover demands of the primary. A "holder" here is a replica that the
- * arbiter's leader record may name as having every acknowledged write, and that may therefore take over.
+ * Tells `LeaseGranter` what automatic failover demands of the primary. The holders here are all replicas that the
+ * leader record may name.
  */
 export interface HolderFence {
   /** The ids of the holders, or null if no leader record binds this node. */

@@ -6,7 +6,7 @@
  * - For a write, a failover may lose it.
  */
 import type { StepDoubt } from '../../protocol/status-document.ts';
-import type { StepReadsApi } from '../../cluster/read-leases/step-reads-api.ts';
+import type { LeasedReadsApi } from '../../cluster/read-leases/leased-reads-api.ts';
 
 /** The facts about a request that its `Shiplog-Step` header depends on. */
 export interface StampedRequest {
@@ -24,7 +24,7 @@ export interface StampedRequest {
 }
 
 /** Returns the value of the `Shiplog-Step` header, or undefined to omit it. Call this just before sending. */
-export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoubt | undefined {
+export function stepStamp(request: StampedRequest, step: LeasedReadsApi): StepDoubt | undefined {
   if (request.isVerified) return undefined;
   const doubt = request.earlierDoubt ?? step.doubt;
   // Do not warn of replica lag (`behind`) in the response to a write. The primary executes the write, so this
@@ -36,6 +36,6 @@ export function stepStamp(request: StampedRequest, step: StepReadsApi): StepDoub
  * If this node may be missing acknowledged writes right now, saves the reason in the request. Call this at
  * the moment when the request reads or writes its data.
  */
-export function noteDoubt(request: StampedRequest, step: StepReadsApi): void {
+export function noteDoubt(request: StampedRequest, step: LeasedReadsApi): void {
   request.earlierDoubt = step.doubt;
 }

@@ -30,7 +30,7 @@ export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean 
  * The request is dropped if the client disconnects during the wait. The request may be a write, which must
  * not take effect minutes after the client has given up.
  * @throws ClientGoneError if the client disconnects.
- * @throws ShiplogError from `Reads.waitFor`, `StepReadsApi.untilSure` or `RequestHead.checkAccess`.
+ * @throws ShiplogError from `Reads.waitFor`, `LeasedReadsApi.untilSure` or `RequestHead.checkAccess`.
  */
 export async function untilShown(
   request: WaitingRequest,

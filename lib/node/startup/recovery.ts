@@ -382,7 +382,7 @@ export class Recovery {
     if (own === undefined) return begin;
     // This node's vote for itself is still on disk, so a crash interrupted its promotion. Check the log:
     // - The log contains the new epoch. Complete the promotion.
-    // - The log ends with the old primary's handover to this node. `Failover` decides after asking the peers.
+    // - The log ends with the old primary's handover to this node. `PromotionCoordinator` decides after asking the peers.
     // - Otherwise, abandon the promotion.
     const { wal } = generation.engine!;
     if (wal.history.current?.id === own.epoch.id) {
@@ -390,7 +390,7 @@ export class Recovery {
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // If the disk is too full to withdraw the vote, the node serves reads but does not replicate. `Failover`
+    // If the disk is too full to withdraw the vote, the node serves reads but does not replicate. `PromotionCoordinator`
     // then retries every second.
     return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin

@@ -24,7 +24,7 @@
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { CurrentGeneration } from '../../cluster/current-generation.ts';
-import type { Failover } from '../../cluster/promotion/failover.ts';
+import type { PromotionCoordinator } from '../../cluster/promotion/promotion-coordinator.ts';
 import type { PeerState } from '../../cluster/promotion/peer-state.ts';
 import type { MemberList } from '../../cluster/membership/member-list.ts';
 import type { NodeIdChange } from '../../cluster/node-id-change.ts';
@@ -47,7 +47,7 @@ export interface RestoredPrimaryOptions {
   readonly generation: Pick<CurrentGeneration, 'engine' | 'untilIdle' | 'close'>;
   readonly upstreamAddress: Pick<UpstreamAddress, 'set'>;
   readonly idChange: NodeIdChange;
-  readonly failover: Pick<Failover, 'peers' | 'exclusivelySoon'>;
+  readonly coordinator: Pick<PromotionCoordinator, 'peers' | 'exclusivelySoon'>;
 }
 
 /** Returns true for a primary in its first epoch since a restore, whose `follow` names another node. */
@@ -75,7 +75,7 @@ export class RestoredPrimary {
 
   constructor(options: RestoredPrimaryOptions) {
     this.#options = options;
-    this.#rivals = new RivalClusterSearch(options.node, options.failover.peers, this.#stopping.signal);
+    this.#rivals = new RivalClusterSearch(options.node, options.coordinator.peers, this.#stopping.signal);
   }
 
   /**
@@ -134,7 +134,7 @@ export class RestoredPrimary {
       sightingCount += 1;
       if (sightingCount < this.#sightingsBeforeYielding(other)) continue;
       const change = { kind: 'other', activity: 'becoming a replica' } as const;
-      await this.#options.failover.exclusivelySoon(change, () => this.#stepDown()).catch(unlessBusy);
+      await this.#options.coordinator.exclusivelySoon(change, () => this.#stepDown()).catch(unlessBusy);
     }
   }
 
@@ -177,9 +177,9 @@ export class RestoredPrimary {
 
   /** Returns the state of the peer at `follow`, if it belongs to another running cluster. */
   async #findOtherCluster(): Promise<PeerState | undefined> {
-    const { node, generation, failover } = this.#options;
+    const { node, generation, coordinator } = this.#options;
     const { engine } = generation;
-    const [peer] = (await failover.peers.askStates([node.follow!])).values();
+    const [peer] = (await coordinator.peers.askStates([node.follow!])).values();
     return peer !== undefined && runsOtherCluster(peer, engine?.clusterId) ? peer : undefined;
   }
 

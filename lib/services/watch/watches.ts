@@ -19,7 +19,7 @@ export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine
   readonly clock: Clock;
   /** These fire when the node's role, its storage engine or `minAppliedLsn` may have changed. */
   readonly triggers: readonly Broadcast[];
-  /** See `StepReads` for this and the two LSNs below. */
+  /** See `LeasedReads` for this and the two LSNs below. */
   readonly isInStep: () => boolean;
   readonly minAppliedLsn: () => number;
   readonly replicatedLsn: () => number;

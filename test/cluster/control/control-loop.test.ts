@@ -2,6 +2,10 @@ import { expect } from 'chai';
 import { Broadcast } from '../../../lib/base/async/broadcast.ts';
 import { assert, messageOf } from '../../../lib/base/errors.ts';
 import { ControlLoop } from '../../../lib/cluster/control/control-loop.ts';
+import {
+  type ManualFailoverDependencies,
+  manualFailover,
+} from '../../../lib/cluster/promotion/manual-failover.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -13,8 +17,8 @@ describe('the control loop', () => {
       clock,
       logger: SILENT_LOGGER,
       role: { state: 'following', fail: (error) => failures.push(messageOf(error)) },
-      failover: { poll: () => Promise.reject(new Error('no answer')), news: new Broadcast() },
-      arbitration: undefined,
+      coordinator: { poll: () => Promise.reject(new Error('no answer')), news: new Broadcast() },
+      policy: manualFailover({} as ManualFailoverDependencies),
       runHousekeeping: () => assert(false, 'a bug'),
     }).start();
     await clock.advance(10);
@@ -33,8 +37,8 @@ describe('the control loop', () => {
       clock,
       logger: SILENT_LOGGER,
       role: { state: 'following', fail: () => {} },
-      failover: { poll, news: new Broadcast() },
-      arbitration: undefined,
+      coordinator: { poll, news: new Broadcast() },
+      policy: manualFailover({} as ManualFailoverDependencies),
       runHousekeeping: () => {},
     }).start();
     await clock.advance(10);

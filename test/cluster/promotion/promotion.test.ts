@@ -163,7 +163,7 @@ describe('a promotion', () => {
       code: 'promotion-refused',
       command: `bin/promote ${a.url}`,
     });
-    expect(refused).to.have.property('message').that.contains(`promised itself to ${b.url} for epoch 2`);
+    expect(refused).to.have.property('message').that.contains(`voted for ${b.url} in epoch 2`);
     // b has opened the later epoch, and may have taken writes in it.
     expect(await promote(cluster, a)).to.include({
       type: 'refused',
@@ -758,7 +758,7 @@ describe('a promotion', () => {
     expect(ends[1].at(-1)).to.include({
       type: 'refused',
       code: 'promotion-under-way',
-      message: 'b (http://b) has promised itself to epoch 2 already, asked for 2: try again',
+      message: 'b (http://b) has voted for epoch 2 already, asked for 2: try again',
       command: 'bin/promote http://c',
     });
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });

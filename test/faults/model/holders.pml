@@ -1,4 +1,4 @@
-/* Models how the primary keeps the record: arbitration/leader-record-keeper and holder-plan. */
+/* Models how the primary keeps the record: auto-failover/leader-record-keeper and holder-plan. */
 
 /* The model stores no version. A swap on an older one can only lose, so a change forgets the swaps under way. */
 inline moveVersion() {

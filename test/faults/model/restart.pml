@@ -1,4 +1,4 @@
-/* Models crashes, a rollback, and the proof of a new process: arbitration/proof. */
+/* Models crashes, a rollback, and the proof of a new process: auto-failover/proof. */
 
 inline restart(n) {
   dropFollowers(n);

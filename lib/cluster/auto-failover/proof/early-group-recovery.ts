@@ -13,7 +13,7 @@ import type { Logger } from '../../../env/observe/logger.ts';
 import { type Clock, deadlineAfter } from '../../../env/time/clock.ts';
 import { errorFromProblem } from '../../../protocol/problem.ts';
 import type { CurrentGeneration } from '../../current-generation.ts';
-import type { Failover } from '../../promotion/failover.ts';
+import type { PromotionCoordinator } from '../../promotion/promotion-coordinator.ts';
 import type { NodeFacts } from '../../promotion/node-facts.ts';
 import type { PeerState } from '../../promotion/peer-state.ts';
 import { EarlyGroup } from '../../replication/early-group.ts';
@@ -29,7 +29,7 @@ export interface EarlyGroupRecoveryDependencies {
   readonly logger: Logger;
   readonly facts: NodeFacts;
   readonly generation: Pick<CurrentGeneration, 'engine'>;
-  readonly failover: Failover;
+  readonly coordinator: PromotionCoordinator;
 }
 
 export class EarlyGroupRecovery {
@@ -42,10 +42,10 @@ export class EarlyGroupRecovery {
 
   /** Tries once to append what the holder has beyond this node's log. Fences this node if that can't work. */
   async attempt(holder: PeerState): Promise<void> {
-    const { logger, facts, failover } = this.#dependencies;
+    const { logger, facts, coordinator } = this.#dependencies;
     try {
       const activity = `fetching its last write from ${holder.name}`;
-      await failover.exclusivelySoon({ kind: 'other', activity }, () => this.#recover(holder));
+      await coordinator.exclusivelySoon({ kind: 'other', activity }, () => this.#recover(holder));
       this.#failureCount = 0;
     } catch (error) {
       if (isFailedAssertion(error)) throw error;
@@ -55,15 +55,15 @@ export class EarlyGroupRecovery {
         reason: messageOf(error),
       });
       this.#failureCount += 1;
-      if (this.#failureCount >= ATTEMPTS_MAX) failover.fenceBehind(holder);
+      if (this.#failureCount >= ATTEMPTS_MAX) coordinator.fenceBehind(holder);
     }
   }
 
   async #recover(holder: PeerState): Promise<void> {
-    const { logger, facts, generation, failover } = this.#dependencies;
+    const { logger, facts, generation, coordinator } = this.#dependencies;
     const frames = await this.#fetchGroup(holder);
     if (facts.state !== 'proving') return;
-    if (frames === undefined) return failover.fenceBehind(holder);
+    if (frames === undefined) return coordinator.fenceBehind(holder);
     await generation.engine!.committer.commit(frames);
     logger.info('this node has fetched a write that had reached only a replica before the crash', {
       from: holder.name,

@@ -4,18 +4,17 @@ import type { Environment } from '../../../env/environment.ts';
 import { LogOnce } from '../../../env/observe/log-once.ts';
 import type { Logger } from '../../../env/observe/logger.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
-import { mayHoldEarlyGroup } from '../../promotion/early-group-holder.ts';
+import { mayHoldEarlyGroup, membersInDoubt } from '../../promotion/early-group-holder.ts';
 import type { Fencing } from '../../promotion/fencing.ts';
 import type { PeerState } from '../../promotion/peer-state.ts';
 import { type PrimaryStartDependencies, lookForRivals } from '../../promotion/primary-start.ts';
-import type { MemberList } from '../../membership/member-list.ts';
+import { type MemberList, namesOf } from '../../membership/member-list.ts';
 import type { EarlyMark } from '../../replication/early-mark.ts';
 import type { Role } from '../../role.ts';
-import { namesOf } from '../holder-plan.ts';
 import type { MemberReports } from '../member-reports.ts';
 import type { LeaderRecordKeeper } from '../leader-record-keeper.ts';
 import { EarlyGroupRecovery, type EarlyGroupRecoveryDependencies } from './early-group-recovery.ts';
-import { type EpochRenewalDependencies, renewEpoch, membersInDoubt } from './epoch-renewal.ts';
+import { type EpochRenewalDependencies, renewEpoch } from './epoch-renewal.ts';
 import type { Proof } from './proof.ts';
 
 /**
@@ -73,13 +72,13 @@ export class PrimaryRestart {
 
   /** Asks the peers again, and returns the time until the next call is due. */
   async prove(): Promise<number> {
-    const { facts, failover, reports, earlyMark } = this.#dependencies;
+    const { facts, coordinator, reports, earlyMark } = this.#dependencies;
     const isServing = facts.state !== 'proving';
     const peers = isServing
-      ? await failover.peers.askOthers()
+      ? await coordinator.peers.askOthers()
       : await lookForRivals(this.#dependencies, this.#waiting);
     const isUndecided = facts.state === 'proving' || facts.state === 'primary';
-    if (peers !== undefined && isUndecided && failover.changeUnderWay?.kind !== 'promotion') {
+    if (peers !== undefined && isUndecided && coordinator.changeUnderWay?.kind !== 'promotion') {
       for (const peer of peers) reports.note(peer);
       this.#decide(peers);
       if (facts.state === 'proving' && earlyMark.isInherited) await this.#resolveEarlyGroup(peers);
@@ -100,12 +99,12 @@ export class PrimaryRestart {
   }
 
   #decide(peers: readonly PeerState[]): void {
-    const { facts, fencing, failover, keeper, proof } = this.#dependencies;
+    const { facts, fencing, coordinator, keeper, proof } = this.#dependencies;
     if (keeper.stepDownIfReplaced()) return;
     const plan = proof.attempt(peers);
     if (plan.kind === 'refuted') {
       fencing.fence('lost-data', `this node's disk is a clone, or was rolled back: ${plan.reason}`);
-      return failover.wake();
+      return coordinator.wake();
     }
     if (facts.state === 'primary') return;
     if (plan.kind === 'proven' || (plan.kind === 'challenge' && plan.mayServe)) {

@@ -3,11 +3,11 @@
  * looks like a restart from the inside. So the evidence has to come from the outside: from the other holders,
  * from a challenge in the arbiter, and from the archive. This module is pure.
  */
+import { namesOf } from '../../membership/member-list.ts';
 import { isPrimary } from '../../promotion/find-clone.ts';
 import { judgePeer } from '../../promotion/judge-peer.ts';
 import type { PeerState } from '../../promotion/peer-state.ts';
 import type { LeaderRecord } from '../../record/leader-record.ts';
-import { namesOf } from '../holder-plan.ts';
 
 /** The result so far of one half of the start-up check: the challenge, or the comparison with the archive. */
 export type Finding =

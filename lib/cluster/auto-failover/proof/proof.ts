@@ -20,7 +20,7 @@ import type { LeaderRecord } from '../../record/leader-record.ts';
 import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import { commitsWrites } from '../../role-machine.ts';
-import type { StepReadsApi } from '../../read-leases/step-reads-api.ts';
+import type { LeasedReadsApi } from '../../read-leases/leased-reads-api.ts';
 import type { MemberReports } from '../member-reports.ts';
 import { Challenger, type ChallengerDependencies } from './challenger.ts';
 import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
@@ -33,7 +33,7 @@ export interface ProofDependencies extends ChallengerDependencies {
   readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
   readonly facts: NodeFacts;
   readonly upstream: Pick<UpstreamLink, 'lastHeartbeat' | 'primaryContactMs'>;
-  readonly step: Pick<StepReadsApi, 'isSure'>;
+  readonly step: Pick<LeasedReadsApi, 'isSure'>;
   readonly file: Pick<FailoverFile, 'isCopiedSinceBinding'>;
   readonly register: LeaderRecordRegister;
   readonly reports: Pick<MemberReports, 'latest'>;

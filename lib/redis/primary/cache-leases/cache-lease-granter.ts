@@ -31,7 +31,7 @@ export interface CacheLeaseTerms {
   isOutwaited(): boolean;
   /** Returns true if this node is sure that no other has taken over. */
   isInStep(): boolean;
-  /** Returns the highest LSN that all in-sync nodes have applied. */
+  /** Returns the highest LSN that all nodes in step have applied. */
   minAppliedLsn(): number;
   /** Returns true if a mark on disk says that this node may have granted leases before its restart. */
   hasMark(): boolean;
@@ -204,7 +204,7 @@ export class CacheLeaseGranter implements KeyLeases {
     return shareOf(account, [...this.#accounts.values()], roomBytes);
   }
 
-  /** Returns true if the offered value is the key's latest, and all in-sync nodes have applied it. */
+  /** Returns true if the offered value is the key's latest, and all nodes in step have applied it. */
   #isCurrent({ key, position, deadlineMs }: Offer): boolean {
     const { table, history, timeOfDay } = this.#options.engine;
     // A transaction invalidates its keys when it locks them, and not again at its commit.

@@ -116,7 +116,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a primary whose writes wait for the arbiter does not hand over to a holder that reaches it',
     edits: [
       {
-        file: 'cluster/auto-failover/arbitration.ts',
+        file: 'cluster/auto-failover/auto-failover.ts',
         from: "lacksArbiter ? 'no-arbiter' : undefined",
         to: 'undefined',
       },
@@ -198,7 +198,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a replica in step gives out a position that another holder lacks',
     edits: [
       {
-        file: 'cluster/read-leases/step-reads.ts',
+        file: 'cluster/read-leases/leased-reads.ts',
         from: '? lsn : upstream.replicatedLsn',
         to: '? lsn : lsn',
       },

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
 const WAL = 'storage/wal/wal.ts';
-const FAILOVER = 'cluster/promotion/failover.ts';
+const FAILOVER = 'cluster/promotion/promotion-coordinator.ts';
 const TOLERATES_EARLY_GROUP =
   'if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;';
 

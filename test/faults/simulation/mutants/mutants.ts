@@ -401,7 +401,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that was told of a later epoch goes on acknowledging',
     edits: [
       {
-        file: 'cluster/promotion/failover.ts',
+        file: 'cluster/promotion/promotion-coordinator.ts',
         from: '    const verdict = judgePeer(own, peer);\n    const who',
         to: '    const verdict = judgePeer(own, { ...peer, clusterId: null });\n    const who',
       },
@@ -441,7 +441,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica that has promised itself goes on following and confirming',
     edits: [
       {
-        file: 'cluster/promotion/failover-requests.ts',
+        file: 'cluster/promotion/promotion-requests.ts',
         from: '      await this.#dependencies.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
@@ -1051,7 +1051,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read shows a write that other nodes in step may not show yet',
     edits: [
       {
-        file: 'cluster/read-leases/step-reads.ts',
+        file: 'cluster/read-leases/leased-reads.ts',
         from: 'return dependsOnLsn <= minAppliedLsn || ',
         to: 'return dependsOnLsn >= 0 || ',
       },

@@ -8,7 +8,7 @@
  * - Any other node polls all members if it has no live replication stream. `PrimarySearch` acts on the
  *   answers.
  *
- * `FailoverRequests` answers the peers' requests. `ChangeLock` lets only one change of role run at a time.
+ * `PromotionRequests` answers the peers' requests. `ChangeLock` lets only one change of role run at a time.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, isDiskFull, isFailedAssertion } from '../../base/errors.ts';
@@ -21,8 +21,8 @@ import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
 import { mayHoldEarlyGroup } from './early-group-holder.ts';
 import type { EpochChanges } from './epoch-changes.ts';
-import type { EpochClaims } from './epoch-claims.ts';
-import { FailoverRequests } from './failover-requests.ts';
+import type { FailoverPolicy } from '../failover-policy.ts';
+import { PromotionRequests } from './promotion-requests.ts';
 import type { FenceKind, Fencing } from './fencing.ts';
 import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
 import { mayFollow } from './following-plan.ts';
@@ -50,23 +50,22 @@ const BRIEFLY_MS = 300;
  */
 const REPORTED_MAX = 32;
 
-export interface FailoverDependencies extends PeerQuestionsDependencies {
+export interface PromotionCoordinatorDependencies extends PeerQuestionsDependencies {
   readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
   readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
   readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
-  /** Returns the part that puts a new epoch into the leader record, or undefined without an arbiter. */
-  readonly claims: () => EpochClaims | undefined;
+  readonly policy: () => Pick<FailoverPolicy, 'claims' | 'notePeer'>;
   /** Removes a node from the member list. Call it for a node that will never return. */
   readonly dropMember: (nodeId: string) => Promise<void>;
 }
 
-export class Failover {
+export class PromotionCoordinator {
   readonly peers: PeerQuestions;
   /** Fires when the cluster may have changed, so that a poll is due at once. */
   readonly news = new Broadcast();
-  readonly #dependencies: FailoverDependencies;
+  readonly #dependencies: PromotionCoordinatorDependencies;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   /** The states that peers have reported since this node's last poll, by node id. */
@@ -75,7 +74,7 @@ export class Failover {
   readonly #strangers = new Map<string, { readonly state: PeerState; readonly reportedMs: number }>();
   readonly #lock: ChangeLock;
   readonly #search: PrimarySearch;
-  readonly #service: FailoverRequests;
+  readonly #service: PromotionRequests;
   readonly #replaced: ReplacedMembers;
   /** Makes the current poll stop waiting for slow peers, and continue with the answers that it has. */
   #stopAsking = (): void => {};
@@ -86,7 +85,7 @@ export class Failover {
    */
   #clone: PeerState | undefined;
 
-  constructor(dependencies: FailoverDependencies) {
+  constructor(dependencies: PromotionCoordinatorDependencies) {
     this.#dependencies = dependencies;
     this.#facts = dependencies.facts;
     this.#book = dependencies.book;
@@ -100,7 +99,7 @@ export class Failover {
       fence: (kind, reason) => this.#fence(kind, reason),
       succeed: (candidacy) => this.succeed(candidacy),
     });
-    this.#service = new FailoverRequests({
+    this.#service = new PromotionRequests({
       ...dependencies,
       lock: this.#lock,
       giveUp: (vote) => this.giveUp(vote),
@@ -198,7 +197,7 @@ export class Failover {
    * new primary's writes then wait for this node, so its poll must not wait for the dead primary.
    */
   #hasNewPrimaryReported(): boolean {
-    if (this.#dependencies.claims() === undefined) return false;
+    if (this.#dependencies.policy().claims === undefined) return false;
     const own = this.#facts.peerState();
     return [...this.#reported.values()].some(
       (peer) => this.#endsPoll(peer) && judgePeer(own, peer).kind === 'superseded',
@@ -290,7 +289,7 @@ export class Failover {
   receiveState(peer: PeerState): void {
     if (peer.nodeId === this.#facts.nodeId) this.#noteOwnId(peer);
     else {
-      this.#dependencies.onPeerState(peer);
+      this.#dependencies.policy().notePeer(peer);
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
       // Poll at once, but only if the sender is a primary. Each poll sends this node's state to its peers. If

@@ -17,7 +17,7 @@ import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
 import { DRIFT_MAX, LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX } from './step-pace.ts';
-import type { StepReadsApi } from './step-reads-api.ts';
+import type { LeasedReadsApi } from './leased-reads-api.ts';
 
 /** How long a read waits for the other nodes. A replica that is silent for this long has lost its lease. */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
@@ -30,7 +30,7 @@ assert(
 );
 const POLL_INTERVAL_MS = 10;
 
-export interface StepReadsOptions {
+export interface LeasedReadsOptions {
   readonly node: ClusterOptions;
   readonly role: Pick<Role, 'state'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
@@ -45,13 +45,13 @@ export interface StepReadsOptions {
   readonly minAppliedChanges: Broadcast;
 }
 
-export class StepReads implements StepReadsApi {
+export class LeasedReads implements LeasedReadsApi {
   /** Fires when `minAppliedLsn` may have risen. */
   readonly minAppliedChanges: Broadcast;
-  readonly #options: StepReadsOptions;
+  readonly #options: LeasedReadsOptions;
   readonly #replicated: ReplicatedReads;
 
-  constructor(options: StepReadsOptions) {
+  constructor(options: LeasedReadsOptions) {
     this.#options = options;
     this.#replicated = new ReplicatedReads(options);
     this.minAppliedChanges = options.minAppliedChanges;

@@ -1,6 +1,5 @@
 /**
- * Holds the components of automatic failover on one node. It exists only if the node has an arbiter.
- * ../README.md has the rules.
+ * The failover policy of a node with an arbiter. It holds these components, and ../README.md has the rules.
  *
  *   LeaderRecordRegister    reads and swaps the leader record
  *   LeaderRecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
@@ -17,6 +16,7 @@
 import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { TICK_MS, endOfPauseMs } from '../../env/time/ticks.ts';
 import type { Check } from '../../protocol/check-document.ts';
@@ -24,10 +24,11 @@ import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failov
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
+import type { AutoFailoverFacts, AutoFailoverTask, FailoverPolicy } from '../failover-policy.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { EpochChanges } from '../promotion/epoch-changes.ts';
 import { EpochClaims } from '../promotion/epoch-claims.ts';
-import type { Failover } from '../promotion/failover.ts';
+import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import type { Fencing } from '../promotion/fencing.ts';
 import type { Following } from '../promotion/following.ts';
 import type { NodeFacts } from '../promotion/node-facts.ts';
@@ -44,13 +45,13 @@ import type { EarlyMark } from '../replication/early-mark.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import type { Role } from '../role.ts';
-import type { StepReadsApi } from '../read-leases/step-reads-api.ts';
+import type { LeasedReadsApi } from '../read-leases/leased-reads-api.ts';
 import { ruleAsserter } from '../takeover-rules.ts';
 import { ArbiterCheck } from './arbiter-check.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
 import { DiskWatch, type DiskWatchDependencies } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
-import { Resignation } from './resignation.ts';
+import { Resignation, SUCCEED_ROUTE } from './resignation.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
 import { MemberReports } from './member-reports.ts';
 import { MissingReports } from './missing-reports.ts';
@@ -69,7 +70,7 @@ import { WriteStall } from './write-stall.ts';
 /** A stopping primary keeps a stalled holder, so its writes wait for that holder as long as for any replica. */
 const STOP_ALLOWANCE_MS = LIMITS.ackTimeoutMs;
 
-export interface ArbitrationDependencies {
+export interface AutoFailoverDependencies {
   readonly arbiter: Arbiter;
   readonly file: FailoverFile;
   readonly node: ClusterOptions;
@@ -79,30 +80,29 @@ export interface ArbitrationDependencies {
   readonly generation: CurrentGeneration;
   readonly upstream: UpstreamLink;
   readonly earlyMark: EarlyMark;
-  readonly step: Pick<StepReadsApi, 'isSure' | 'untilSure'>;
+  readonly step: Pick<LeasedReadsApi, 'isSure' | 'untilSure'>;
   readonly facts: NodeFacts;
   readonly fencing: Fencing;
   readonly following: Following;
   readonly epochs: EpochChanges;
-  readonly failover: Failover;
+  readonly coordinator: PromotionCoordinator;
   readonly dropMember: (nodeId: string) => Promise<void>;
   readonly writeProbe: DiskWatchDependencies['writeProbe'];
   readonly hasArchive: boolean;
   readonly isArchiveAhead: ProofDependencies['isArchiveAhead'];
 }
 
-export class Arbitration {
-  readonly awaited: AwaitedHolders;
+export class AutoFailover implements FailoverPolicy {
+  readonly holders: AwaitedHolders;
   readonly claims: EpochClaims;
-  readonly proof: Proof;
-  readonly restart: PrimaryRestart;
-  readonly objector: Objector;
-  readonly resignation: Resignation;
-  readonly arbiterCheck: ArbiterCheck;
-  readonly witnessCheck: WitnessCheck;
-  /** Fires when something has happened that a control task may have to act on. */
+  readonly #proof: Proof;
+  readonly #restart: PrimaryRestart;
+  readonly #objector: Objector;
+  readonly #resignation: Resignation;
+  readonly #arbiterCheck: ArbiterCheck;
+  readonly #witnessCheck: WitnessCheck;
   readonly news = new Broadcast();
-  readonly #dependencies: ArbitrationDependencies & SharedComponents;
+  readonly #dependencies: AutoFailoverDependencies & SharedComponents;
   readonly #keeper: LeaderRecordKeeper;
   readonly #takeover: Takeover;
   readonly #monitor: FailoverMonitor;
@@ -116,7 +116,7 @@ export class Arbitration {
   /** True from the first step of a stop on. The role's state is `stopping` only after the resignation. */
   #isToldToStop = false;
 
-  constructor(given: ArbitrationDependencies) {
+  constructor(given: AutoFailoverDependencies) {
     const { arbiter, node, facts, generation, role } = given;
     const { environment, logger } = node;
     const { clock } = environment;
@@ -138,7 +138,7 @@ export class Arbitration {
     );
     this.#missingReports = new MissingReports(clock, (nodeId) => this.#askForReport(nodeId));
     const register = new LeaderRecordRegister(basics);
-    this.awaited = new AwaitedHolders({
+    this.holders = new AwaitedHolders({
       // A primary that can't lead, or may not, is silent, so that a holder can replace it.
       isMuted: () => this.#isGivingUp || facts.ended !== undefined || isResuming(facts.state),
       isFixed: () => register.isUnavailable,
@@ -151,7 +151,7 @@ export class Arbitration {
       reports: new MemberReports(basics),
     };
     const proof = new Proof(sources);
-    const dependencies = { ...sources, awaited: this.awaited, proof };
+    const dependencies = { ...sources, awaited: this.holders, proof };
     const keeper = new LeaderRecordKeeper(dependencies);
     const takeover = new Takeover(dependencies);
     const claims = new EpochClaims({
@@ -163,13 +163,13 @@ export class Arbitration {
     this.#dependencies = dependencies;
     this.#keeper = keeper;
     this.claims = claims;
-    this.proof = proof;
-    this.restart = new PrimaryRestart({ ...dependencies, keeper });
-    this.objector = new Objector(dependencies);
-    this.resignation = new Resignation({ ...dependencies, claims });
+    this.#proof = proof;
+    this.#restart = new PrimaryRestart({ ...dependencies, keeper });
+    this.#objector = new Objector(dependencies);
+    this.#resignation = new Resignation({ ...dependencies, claims });
     this.#takeover = takeover;
-    this.arbiterCheck = new ArbiterCheck(dependencies);
-    this.witnessCheck = new WitnessCheck(dependencies);
+    this.#arbiterCheck = new ArbiterCheck(dependencies);
+    this.#witnessCheck = new WitnessCheck(dependencies);
     this.#readiness = new LastingFailure({
       name: 'failover',
       clock,
@@ -177,16 +177,16 @@ export class Arbitration {
     });
     this.#monitor = new FailoverMonitor({
       ...dependencies,
-      successorId: () => this.resignation.successorId,
-      arbiterCheck: this.arbiterCheck,
+      successorId: () => this.#resignation.successorId,
+      arbiterCheck: this.#arbiterCheck,
       keeper,
       takeover,
       stall: this.#stall,
-      fault: () => this.fault,
+      fault: () => this.#fault,
     });
     this.#saveFailure = new LogOnce(logger, 'the state of automatic failover could not be saved');
-    this.awaited.changes.listen(() => generation.downstream?.leases.publish());
-    this.awaited.leaseEnds.listen(() => this.#wake());
+    this.holders.changes.listen(() => generation.downstream?.leases.publish());
+    this.holders.leaseEnds.listen(() => this.#wake());
     role.changes.listen(() => this.#wake());
     proof.changes.listen(() => {
       this.#reportDueMs = 0;
@@ -197,17 +197,19 @@ export class Arbitration {
 
   // ——— start and stop ———
 
-  /** Call this once the data is open, before the node takes up its role. */
   resumeTerm(): void {
     this.#keeper.resumeTerm();
   }
 
-  /** On a primary that is about to stop, waits at most `waitMsMax` for a replica that is catching up. */
+  resumeAsPrimary(peers: readonly PeerState[]): Promise<void> {
+    return this.#restart.begin(peers);
+  }
+
   untilSuccessor(waitMsMax: number): Promise<void> {
     this.#isToldToStop = true;
     const { node, arbiter } = this.#dependencies;
     const { environment, logger } = node;
-    const successorId = (): string | undefined => this.resignation.successorId;
+    const successorId = (): string | undefined => this.#resignation.successorId;
     const dependencies = {
       ...this.#dependencies,
       clock: environment.clock,
@@ -219,13 +221,11 @@ export class Arbitration {
     return untilSuccessor(dependencies, waitMsMax);
   }
 
-  /** On a node that is about to stop, gives up any claim to the primary's role, and hands that role over. */
   resign(timeoutMs: number): Promise<void> {
     this.#isToldToStop = true;
-    return this.resignation.beforeStop(timeoutMs);
+    return this.#resignation.beforeStop(timeoutMs);
   }
 
-  /** Aborts the calls of the arbiter that are under way. */
   stop(): void {
     this.#stopping.abort(new Error('this node is stopping'));
   }
@@ -237,7 +237,7 @@ export class Arbitration {
   }
 
   checks(): readonly Check[] {
-    return [this.#readiness.sample(), this.arbiterCheck.sample(), ...this.witnessCheck.checks()];
+    return [this.#readiness.sample(), this.#arbiterCheck.sample(), ...this.#witnessCheck.checks()];
   }
 
   report(): FailoverReport {
@@ -250,21 +250,18 @@ export class Arbitration {
       pause: file.savedPause,
       mayTakeOver: this.#takeover.isAble,
       isStuck: commitsWrites(facts.state) && (this.#isGivingUp || this.#stall.reason !== undefined),
-      isProven: this.proof.isProven,
+      isProven: this.#proof.isProven,
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
-      fitness: { ailment: this.fault ?? null, slowShare, freeBytes },
-      isWriteRefused: this.arbiterCheck.writeFailure !== undefined,
+      fitness: { ailment: this.#fault ?? null, slowShare, freeBytes },
+      isWriteRefused: this.#arbiterCheck.writeFailure !== undefined,
       streamsFrom: this.#dependencies.upstream.streamsFrom,
     };
   }
 
-  /**
-   * Returns true if the replica may get a group that this primary is still syncing. A crash can leave that
-   * replica with more log than the primary, so it must be able to take over.
-   */
+  /** A crash can leave the replica with more log than the primary, so it must be able to take over. */
   mayStreamEarly(nodeId: string): boolean {
     const { node, facts, file, reports, earlyMark } = this.#dependencies;
-    if (node.streamEarly === false || facts.state !== 'primary' || !this.proof.isProven) return false;
+    if (node.streamEarly === false || facts.state !== 'primary' || !this.#proof.isProven) return false;
     // A file system that copies on write needs new space even for a block that the log has allocated.
     if (this.#disk.isSpaceLow) return false;
     const couldTakeOver =
@@ -273,27 +270,29 @@ export class Arbitration {
   }
 
   /** Says why this node can't do the work of a primary, or is undefined if it is fit. */
-  get fault(): HealthFault | undefined {
+  get #fault(): HealthFault | undefined {
     const lacksArbiter = this.#stall.reason !== undefined && this.#dependencies.register.isUnavailable;
     return this.#disk.fault ?? (lacksArbiter ? 'no-arbiter' : undefined);
   }
 
   /** True if this node can't even end its epoch, so that only a takeover helps. */
   get #isGivingUp(): boolean {
-    return this.#disk.isHung || this.resignation.isSilent;
+    return this.#disk.isHung || this.#resignation.isSilent;
   }
 
-  /** Takes note of a state that a peer has sent or answered. */
   notePeer(peer: PeerState): void {
     this.#dependencies.reports.note(peer);
-    this.proof.sample();
+    this.#proof.sample();
     this.#saveInBackground();
     if (commitsWrites(this.#dependencies.facts.state)) this.#wake();
   }
 
-  /** Says why the primary refuses writes, or is undefined if it takes them. */
   get stallReason(): string | undefined {
     return this.#stall.reason;
+  }
+
+  servePeer(path: string, request: TransportRequest): Promise<TransportResponse> | undefined {
+    return path === SUCCEED_ROUTE ? this.#resignation.serve(request) : undefined;
   }
 
   setPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
@@ -302,10 +301,15 @@ export class Arbitration {
 
   // ——— gathering facts ———
 
-  sample(): void {
+  get facts(): AutoFailoverFacts {
+    const { isProven, isInStartupCheck } = this.#proof;
+    return { isProven, isInStartupCheck, fault: this.#fault };
+  }
+
+  sample(): number {
     const { register } = this.#dependencies;
     this.#disk.sample();
-    this.proof.sample();
+    this.#proof.sample();
     const replicas = this.#replicas();
     this.#sampleStall(replicas);
     this.#missingReports.sample(replicas);
@@ -315,7 +319,8 @@ export class Arbitration {
     this.#saveInBackground();
     this.#monitor.logChange();
     this.#readiness.sample();
-    this.arbiterCheck.sample();
+    this.#arbiterCheck.sample();
+    return TICK_MS;
   }
 
   #replicas(): readonly ReplicaFacts[] {
@@ -333,7 +338,7 @@ export class Arbitration {
     if (this.#isGivingUp) return HEALTH_FAULTS[this.#disk.fault ?? 'disk-full'];
     if (reading.kind !== 'current') return describeReading(reading);
     return (
-      this.proof.reason ??
+      this.#proof.reason ??
       this.#keeper.waitReason ??
       `the arbiter stores nothing: ${swapFailure ?? 'no answer yet'}`
     );
@@ -341,22 +346,22 @@ export class Arbitration {
 
   /** A member exchanges states with the primary once a second. That is how it announces its arbiter. */
   #reportToPrimary(): void {
-    const { node, facts, members, upstream, failover } = this.#dependencies;
+    const { node, facts, members, upstream, coordinator } = this.#dependencies;
     const nowMs = node.environment.clock.monotonicMs();
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
     if (!isMember || !upstream.isFollowingPrimary || facts.upstreamUrl === null) {
       this.#reportDueMs = 0;
     } else if (nowMs >= this.#reportDueMs) {
       this.#reportDueMs = endOfPauseMs(nowMs, LIMITS.heartbeatIntervalMs);
-      void failover.peers.askStates([facts.upstreamUrl]);
+      void coordinator.peers.askStates([facts.upstreamUrl]);
     }
   }
 
-  /** `Failover` already polls the members that do not stream. */
+  /** `PromotionCoordinator` already polls the members that do not stream. */
   #askForReport(nodeId: string): void {
-    const { facts, members, failover } = this.#dependencies;
+    const { facts, members, coordinator } = this.#dependencies;
     const member = members.all.find((each) => each.nodeId === nodeId);
-    if (member !== undefined && facts.isStreamingTo(nodeId)) void failover.peers.askStates([member.url]);
+    if (member !== undefined && facts.isStreamingTo(nodeId)) void coordinator.peers.askStates([member.url]);
   }
 
   /** A full disk is tried again at the next tick. Any other failure of the disk ends the node. */
@@ -370,18 +375,37 @@ export class Arbitration {
   }
 
   #wake(): void {
-    this.proof.sample();
+    this.#proof.sample();
     this.#takeover.sample();
     this.news.fire();
   }
 
-  // ——— the control tasks, each of which returns the time until it is due again ———
+  // ——— the control tasks ———
 
-  takeOver(): Promise<number> {
-    return this.#takeover.attempt();
+  perform(task: AutoFailoverTask): Promise<number> | number {
+    switch (task) {
+      case 'keep-record':
+        return this.#keepRecord();
+      case 'take-over':
+        return this.#takeover.attempt();
+      case 'hand-over':
+        return this.#resignation.becauseOf(this.#fault!);
+      case 'prove':
+        return this.#restart.prove();
+      case 'challenge':
+        return this.#proof.challenge();
+      case 'check-archive':
+        return this.#proof.checkArchive();
+      case 'check-arbiter':
+        return this.#arbiterCheck.tryWrite();
+      case 'check-witness':
+        return this.#witnessCheck.ask();
+      case 'object':
+        return this.#objector.poll();
+    }
   }
 
-  async keepRecord(): Promise<number> {
+  async #keepRecord(): Promise<number> {
     if (await this.#keeper.keep()) {
       this.#saveInBackground();
       this.#sampleStall(this.#replicas());
@@ -392,7 +416,7 @@ export class Arbitration {
   }
 }
 
-/** The components that `Arbitration` creates for its other components. */
+/** The components that `AutoFailover` creates for its other components. */
 interface SharedComponents {
   readonly awaited: AwaitedHolders;
   readonly register: LeaderRecordRegister;

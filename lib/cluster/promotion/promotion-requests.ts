@@ -28,7 +28,7 @@ const VOTES_MAX = 64;
 
 const WITHDRAWAL = v.object({ epoch: EPOCH_REF, nodeId: ID });
 
-export interface FailoverRequestsDependencies {
+export interface PromotionRequestsDependencies {
   readonly facts: NodeFacts;
   readonly members: MemberList;
   readonly book: VoteBook;
@@ -42,12 +42,12 @@ export interface FailoverRequestsDependencies {
   readonly onHandedOver: () => void;
 }
 
-export class FailoverRequests {
-  readonly #dependencies: FailoverRequestsDependencies;
+export class PromotionRequests {
+  readonly #dependencies: PromotionRequestsDependencies;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
 
-  constructor(dependencies: FailoverRequestsDependencies) {
+  constructor(dependencies: PromotionRequestsDependencies) {
     this.#dependencies = dependencies;
     this.#facts = dependencies.facts;
     this.#book = dependencies.book;
@@ -84,7 +84,7 @@ export class FailoverRequests {
         'this node sent the request to itself: the member that it looks for has another address',
       );
     }
-    const activity = `promising itself to ${vote.targetUrl}`;
+    const activity = `voting for ${vote.targetUrl}`;
     return this.#dependencies.lock.runAfterSearch({ kind: 'other', activity }, async () => {
       const own = this.#facts.peerState();
       if (clusterId !== own.clusterId) {
@@ -124,7 +124,7 @@ export class FailoverRequests {
     // requesting node can retry with a higher number.
     if (vote.epoch.number <= highest) {
       refuse(
-        `has promised itself to epoch ${highest} already, asked for ${vote.epoch.number}: try again`,
+        `has voted for epoch ${highest} already, asked for ${vote.epoch.number}: try again`,
         'promotion-under-way',
       );
     }
@@ -132,7 +132,7 @@ export class FailoverRequests {
       refuse(`knows of epoch ${highest}, and rejects epoch ${vote.epoch.number} as too far ahead`);
     }
     if (this.#book.votes.length >= VOTES_MAX) {
-      refuse(`has promised itself to ${VOTES_MAX} promotions that never finished`);
+      refuse(`has voted for ${VOTES_MAX} promotions that never finished`);
     }
     // While this node receives the log, the primary is alive. So refuse the vote, unless the promotion is
     // forced, or the primary itself wants to open a new epoch.
@@ -152,7 +152,7 @@ export class FailoverRequests {
     }
     const { epoch, nodeId } = withdrawal;
     await this.#dependencies.lock.runAfterSearch(
-      { kind: 'other', activity: 'ending a promise' },
+      { kind: 'other', activity: 'withdrawing a vote' },
       async () => {
         const vote = this.#book.votes.find(
           (each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId,

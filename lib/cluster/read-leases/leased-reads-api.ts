@@ -7,7 +7,7 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 
 /** Lets a read find out whether this node is "in step": up to date with every acknowledged write. */
-export interface StepReadsApi {
+export interface LeasedReadsApi {
   /**
    * The reason why reads on this node may miss an acknowledged write. It is undefined if this node is up to
    * date, or if the cluster does not use `ack=step`.

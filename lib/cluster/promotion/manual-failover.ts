@@ -1,0 +1,61 @@
+import { Broadcast } from '../../base/async/broadcast.ts';
+import { ShiplogError, unreachable } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { FailoverPolicy } from '../failover-policy.ts';
+import { namesOf } from '../membership/member-list.ts';
+import type { EarlyMark } from '../replication/early-mark.ts';
+import type { Role } from '../role.ts';
+import { membersInDoubt } from './early-group-holder.ts';
+import type { Fencing } from './fencing.ts';
+import type { NodeFacts } from './node-facts.ts';
+import type { PeerState } from './peer-state.ts';
+
+export interface ManualFailoverDependencies {
+  readonly role: Pick<Role, 'apply'>;
+  readonly facts: NodeFacts;
+  readonly fencing: Pick<Fencing, 'fence'>;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
+}
+
+/** The policy of a node without an arbiter. Only an operator promotes, so it has almost nothing to do. */
+export function manualFailover({
+  role,
+  facts,
+  fencing,
+  earlyMark,
+}: ManualFailoverDependencies): FailoverPolicy {
+  return {
+    holders: undefined,
+    claims: undefined,
+    stallReason: undefined,
+    facts: undefined,
+    news: new Broadcast(),
+    checks: () => [],
+    status: () => null,
+    report: () => undefined,
+    notePeer: () => {},
+    mayStreamEarly: () => false,
+    servePeer: () => undefined,
+    setPaused: () => {
+      throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
+    },
+    resumeTerm: () => {},
+    resumeAsPrimary: (peers: readonly PeerState[]) => {
+      // The previous process may have had an arbiter, and streamed early. Only an operator can open an epoch now.
+      const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
+      if (inDoubt.length > 0) {
+        return fencing.fence(
+          'lost-data',
+          `this node did not stop cleanly while it had an arbiter, so ${namesOf(inDoubt)} may have more of the log: promote a node`,
+        );
+      }
+      earlyMark.resolve();
+      role.apply('recovered-as-primary');
+    },
+    sample: () => LIMITS.heartbeatIntervalMs,
+    perform: (task) => unreachable(task as never),
+    untilSuccessor: async () => {},
+    resign: async () => {},
+    stop: () => {},
+  };
+}
