@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import type { Clock } from '../env/time/clock.ts';
 import { type Check, type CheckSource, triedCheck } from '../protocol/check-document.ts';
-import { type TlsFiles, certificatesIn, expiryOf } from './config/tls-files.ts';
+import { type TlsFiles, certificatesIn, expiryOf } from '../config/tls-files.ts';
 
 const NAME = 'certificates';
 

@@ -3,7 +3,7 @@ import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Variables } from '../env/variables.ts';
 import type { AccessToken } from '../protocol/access-token.ts';
-import type { Config } from './config/schema.ts';
+import type { Config } from '../config/schema.ts';
 
 /** A running node together with its HTTP listener. */
 export interface ServedNode {

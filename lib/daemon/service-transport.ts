@@ -17,7 +17,7 @@ import {
   type TransportResponse,
 } from '../env/network/transport.ts';
 import type { Variables } from '../env/variables.ts';
-import { type TlsFiles, namesOf, parseTls } from './config/tls-files.ts';
+import { type TlsFiles, namesOf, parseTls } from '../config/tls-files.ts';
 
 /** Matches the error codes of the TLS alerts with which a server refuses a client's certificate. */
 const CLIENT_REFUSED = /_ALERT_(BAD_CERTIFICATE|CERTIFICATE_\w+|UNKNOWN_CA)$/;

@@ -24,9 +24,9 @@ import { sqliteStores } from '../storage/store-provider.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
 import { CertificateCheck } from './certificate-check.ts';
-import { boundsIn } from './config/eviction-option.ts';
-import { type Config, urlOf } from './config/schema.ts';
-import { expiryOf } from './config/tls-files.ts';
+import { boundsIn } from '../config/eviction-option.ts';
+import { type Config, urlOf } from '../config/schema.ts';
+import { expiryOf } from '../config/tls-files.ts';
 import { findPort } from './find-port.ts';
 import type { ServeInput, ServedNode } from './served-node.ts';
 

@@ -6,9 +6,9 @@ import { NO_TLS } from '../env/network/tls-credentials.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import { createRealEnvironment } from '../env/real-environment.ts';
 import type { NodeApi } from '../node/node-api.ts';
-import type { Config } from '../daemon/config/schema.ts';
-import { readTls } from '../daemon/config/tls-files.ts';
-import { readTokens } from '../daemon/config/token-file.ts';
+import type { Config } from '../config/schema.ts';
+import { readTls } from '../config/tls-files.ts';
+import { readTokens } from '../config/token-file.ts';
 import type { ServeInput } from '../daemon/served-node.ts';
 import { startServedNode } from '../daemon/start-served-node.ts';
 

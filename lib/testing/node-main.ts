@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isShiplogError, messageOf } from '../base/errors.ts';
 import { SILENT_LOGGER } from '../env/observe/logger.ts';
-import { composeConfig } from '../daemon/config/load.ts';
+import { composeConfig } from '../config/load.ts';
 import { checkRuntime } from '../embedded/runtime-check.ts';
 import type { NodeReport } from './node-report.ts';
 

@@ -1,7 +1,7 @@
 /** `shiplog/testing` gives a program's tests a throw-away store: a real node in a temporary directory. */
 import { ShiplogError } from '../base/errors.ts';
 import { type Client, type ConnectOptions, connect } from '../client/index.ts';
-import type { Config } from '../daemon/config/schema.ts';
+import type { Config } from '../config/schema.ts';
 import { NodeProcess } from './node-process.ts';
 
 /** A test cannot set these options, because a test store is always one node on a free loopback port. */

@@ -7,8 +7,8 @@ import { UnfitArbiterError } from '../../lib/arbiter/arbiter.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import type { Variables } from '../../lib/env/variables.ts';
 import { openConfiguredArbiter } from '../../lib/daemon/arbiter/configured-arbiter.ts';
-import { composeConfig } from '../../lib/daemon/config/load.ts';
-import type { Config } from '../../lib/daemon/config/schema.ts';
+import { composeConfig } from '../../lib/config/load.ts';
+import type { Config } from '../../lib/config/schema.ts';
 import { rejectionOf } from '../env/rejection.ts';
 
 export interface ArbiterSubject {

@@ -8,8 +8,8 @@ import { CredentialFile } from '../../lib/env/disk/credential-file.ts';
 import { RealDisk } from '../../lib/env/disk/real-disk.ts';
 import { formatSetting } from '../../lib/s3/aws-profile.ts';
 import { findS3Credentials } from '../../lib/s3/s3-credentials.ts';
-import { parseOptions } from '../../lib/daemon/config/parse-options.ts';
-import { readTokens } from '../../lib/daemon/config/token-file.ts';
+import { parseOptions } from '../../lib/config/parse-options.ts';
+import { readTokens } from '../../lib/config/token-file.ts';
 import { rejectionOf } from '../env/rejection.ts';
 
 const TOKEN = 'dummy'.repeat(8);

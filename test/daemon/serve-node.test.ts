@@ -6,7 +6,7 @@ import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { serveNode } from '../../lib/daemon/serve-node.ts';
 import type { ServeInput, ServedNode } from '../../lib/daemon/served-node.ts';
-import type { Config } from '../../lib/daemon/config/schema.ts';
+import type { Config } from '../../lib/config/schema.ts';
 import type { TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
 import { exitCodeOf } from '../../lib/cli/exit-codes.ts';
 import { type TestContext, createTestContext, until } from '../cli/test-context.ts';

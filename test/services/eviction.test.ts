@@ -10,7 +10,7 @@ import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
-import { boundsIn } from '../../lib/daemon/config/eviction-option.ts';
+import { boundsIn } from '../../lib/config/eviction-option.ts';
 import { executeSingle } from '../support/execute.ts';
 import type { Machine } from '../support/memory-cluster.ts';
 import { UndoPair, del, engineOf, failureOf, put } from './past/undo-pair.ts';

@@ -1,7 +1,7 @@
 /** Derives the command-line flags of a node from the table of configuration options. */
 import { type Command, Option } from 'commander';
-import { appendBounds } from '../../daemon/config/eviction-option.ts';
-import { formatDuration, formatSize } from '../../daemon/config/option-types.ts';
+import { appendBounds } from '../../config/eviction-option.ts';
+import { formatDuration, formatSize } from '../../config/option-types.ts';
 import {
   type Config,
   OPTIONS,
@@ -9,8 +9,8 @@ import {
   type OptionGroup,
   type OptionName,
   flagOf,
-} from '../../daemon/config/schema.ts';
-import type { ConfigInput } from '../../daemon/config/load.ts';
+} from '../../config/schema.ts';
+import type { ConfigInput } from '../../config/load.ts';
 
 const HEADINGS: Readonly<Record<OptionGroup, string>> = {
   node: 'Options:',

@@ -1,6 +1,6 @@
 /** Refuses a URL where a command needs a directory. The command would otherwise create one named `http:`. */
 import { InvalidArgumentError } from 'commander';
-import { beginsLikeUrl } from '../../daemon/config/option-types.ts';
+import { beginsLikeUrl } from '../../config/option-types.ts';
 
 /** @param advice says what to do instead, for a user who meant the node at that URL. */
 export function directoryParser(advice?: string): (text: string) => string {

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { appendBounds, evictionBounds } from '../../daemon/config/eviction-option.ts';
-import { Refusal } from '../../daemon/config/option-types.ts';
-import { OPTIONS } from '../../daemon/config/schema.ts';
+import { appendBounds, evictionBounds } from '../../config/eviction-option.ts';
+import { Refusal } from '../../config/option-types.ts';
+import { OPTIONS } from '../../config/schema.ts';
 
 /** Returns `--evict` for a command that passes the bounds on to nodes. It applies the nodes' rules. */
 export function evictOption(): Option {

@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander';
 import { KIB } from '../../base/limits.ts';
 import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
-import { size } from '../../daemon/config/option-types.ts';
+import { size } from '../../config/option-types.ts';
 
 export const COLLECTION_SIZE = size(KIB, COMMAND_LIMITS.collectionBytes);
 

@@ -15,7 +15,7 @@ import type { Environment } from '../../env/environment.ts';
 import { TransportError } from '../../env/network/transport.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { sleep } from '../../env/time/clock.ts';
-import { Refusal, path } from '../../daemon/config/option-types.ts';
+import { Refusal, path } from '../../config/option-types.ts';
 import { readCurrent, readIdentity } from '../../storage/directory/data-directory.ts';
 import { integerIn } from '../arguments/common-options.ts';
 import { evictOption } from '../arguments/evict-option.ts';

@@ -5,7 +5,7 @@ import type { ImportAccount } from '../../client/admin/import-upload.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
-import { formatSize } from '../../daemon/config/option-types.ts';
+import { formatSize } from '../../config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
   parseLifetime,

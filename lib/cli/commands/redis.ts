@@ -4,7 +4,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../../redis/gateway/limits.ts';
 import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
-import { formatDuration, formatSize, size } from '../../daemon/config/option-types.ts';
+import { formatDuration, formatSize, size } from '../../config/option-types.ts';
 import {
   DEFAULT_URL,
   integerIn,

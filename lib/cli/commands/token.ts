@@ -1,7 +1,7 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITABLE_SCOPES, SCOPES, type Scope } from '../../protocol/access-token.ts';
-import { formatToken, newToken } from '../../daemon/config/token-file.ts';
+import { formatToken, newToken } from '../../config/token-file.ts';
 import {
   NAME_EXPECTED,
   PREFIX_EXPECTED,
@@ -12,7 +12,7 @@ import {
   likelyMistakesIn,
   mayHaveQuota,
   parseQuota,
-} from '../../daemon/config/token-terms.ts';
+} from '../../config/token-terms.ts';
 import { parseText } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 

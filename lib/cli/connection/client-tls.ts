@@ -1,5 +1,5 @@
 import { ShiplogError } from '../../base/errors.ts';
-import { type TlsFiles, parseTls } from '../../daemon/config/tls-files.ts';
+import { type TlsFiles, parseTls } from '../../config/tls-files.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
 import { readCredentialFile } from './credential-file.ts';
 

@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs';
-import { parseClientToken } from '../../daemon/config/token-file.ts';
+import { parseClientToken } from '../../config/token-file.ts';
 import { readCredentialFile } from './credential-file.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { unreadableFile } from '../../env/system-error.ts';
-import { decodeConfigFile } from '../../daemon/config/config-file.ts';
+import { decodeConfigFile } from '../../config/config-file.ts';
 
 /**
  * Reads a token, certificate or key file as text.

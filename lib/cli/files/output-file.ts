@@ -1,7 +1,7 @@
 /** Checks the argument that says where a backup or an export goes. */
 import { stat } from 'node:fs/promises';
 import { ShiplogError } from '../../base/errors.ts';
-import { beginsLikeUrl } from '../../daemon/config/option-types.ts';
+import { beginsLikeUrl } from '../../config/option-types.ts';
 
 const STANDARD_OUTPUT = ['-', '/dev/stdout', '/dev/fd/1'];
 

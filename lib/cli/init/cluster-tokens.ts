@@ -8,13 +8,8 @@
 import { join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import { type AccessToken, type Scope, isScope, labelOf } from '../../protocol/access-token.ts';
-import { formatToken, newToken } from '../../daemon/config/token-file.ts';
-import {
-  type TokenTerms,
-  formatTerms,
-  likelyMistakesIn,
-  parseTerms,
-} from '../../daemon/config/token-terms.ts';
+import { formatToken, newToken } from '../../config/token-file.ts';
+import { type TokenTerms, formatTerms, likelyMistakesIn, parseTerms } from '../../config/token-terms.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type ClusterDescription, readDescription } from '../../tools/installer/cluster-description.ts';
 import { FolderEditor, type FolderPlace } from '../../tools/installer/folder-editor.ts';

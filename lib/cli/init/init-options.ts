@@ -3,7 +3,7 @@ import { normalize } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
 import { directoryParser } from '../arguments/directory-argument.ts';
 import { SCOPES, type Scope } from '../../protocol/access-token.ts';
-import { QUOTA_EXPECTED, parseQuota } from '../../daemon/config/token-terms.ts';
+import { QUOTA_EXPECTED, parseQuota } from '../../config/token-terms.ts';
 import { CLUSTER_OPTION } from '../archive/archive-access.ts';
 import { integerIn, parseText } from '../arguments/common-options.ts';
 import { evictOption } from '../arguments/evict-option.ts';

@@ -16,7 +16,7 @@ import type { Moment } from '../../protocol/moment.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { openConfiguredArbiter } from '../../daemon/arbiter/configured-arbiter.ts';
 import { openArchiveStore } from '../../daemon/archive/open-archive-store.ts';
-import { composeConfig } from '../../daemon/config/load.ts';
+import { composeConfig } from '../../config/load.ts';
 import { rivalryOf, summarize } from '../archive/catalog-summary.ts';
 import { type MomentArgument, momentAt, showMoment } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';

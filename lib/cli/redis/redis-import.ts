@@ -9,7 +9,7 @@ import type { ImportEnd } from '../../client/admin/import-upload.ts';
 import { allMembersKnow } from '../../client/admin/known-writes.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
-import { parseTls } from '../../daemon/config/tls-files.ts';
+import { parseTls } from '../../config/tls-files.ts';
 import type { RedisTlsFlags } from '../arguments/redis-options.ts';
 import { doubtAboutAdding } from '../arguments/renaming-doubts.ts';
 import type { CommandContext } from '../command-context.ts';

@@ -1,7 +1,7 @@
 /** The options that tell `shiplog salvage` which data directories to search. */
 import type { Command } from 'commander';
 import { type LocatedSalvage, locateSalvage } from '../../tools/salvage/salvage-location.ts';
-import { loadConfig } from '../../daemon/config/load.ts';
+import { loadConfig } from '../../config/load.ts';
 import type { CommandContext } from '../command-context.ts';
 import { directoryParser } from '../arguments/directory-argument.ts';
 import { configInput } from '../arguments/config-flags.ts';

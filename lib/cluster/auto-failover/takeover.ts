@@ -112,8 +112,9 @@ export class Takeover {
       return untilSuspectedMs > 0 ? untilSuspectedMs : ASK_MS;
     }
     const barredMs = this.#nowMs() - (this.#barrier?.foundMs ?? Number.NEGATIVE_INFINITY);
-    if (barredMs < LIMITS.heartbeatIntervalMs || coordinator.changeUnderWay?.kind === 'promotion')
+    if (barredMs < LIMITS.heartbeatIntervalMs || coordinator.changeUnderWay?.kind === 'promotion') {
       return ASK_MS;
+    }
     const [reading, peers] = await Promise.all([register.nextReading(), this.#askMembers()]);
     const record = reading.kind === 'current' ? reading.record : register.known;
     const plan = planTakeover({

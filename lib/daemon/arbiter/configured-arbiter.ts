@@ -6,8 +6,8 @@ import { ShiplogError, assert } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { type Variables, variable } from '../../env/variables.ts';
 import type { CertificateCheck } from '../certificate-check.ts';
-import type { Config } from '../config/schema.ts';
-import type { TlsFiles } from '../config/tls-files.ts';
+import type { Config } from '../../config/schema.ts';
+import type { TlsFiles } from '../../config/tls-files.ts';
 import { ServiceTransport, type TlsAdvice } from '../service-transport.ts';
 
 export const ARBITER_TLS_ADVICE: TlsAdvice = {

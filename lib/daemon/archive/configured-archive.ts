@@ -4,7 +4,7 @@ import { compressInThread } from '../../archive/format/compression.ts';
 import type { Environment } from '../../env/environment.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Variables } from '../../env/variables.ts';
-import type { Config } from '../config/schema.ts';
+import type { Config } from '../../config/schema.ts';
 import { openArchiveStore } from './open-archive-store.ts';
 
 export interface ConfiguredArchive {

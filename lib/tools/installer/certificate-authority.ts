@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import { isMissing } from '../../env/system-error.ts';
-import { readTls } from '../../daemon/config/tls-files.ts';
+import { readTls } from '../../config/tls-files.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { isAddress } from './machine.ts';
 import { createFiles, withScratchFolder } from './private-files.ts';

@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
 import { WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { readConfigFile } from '../../daemon/config/config-file.ts';
+import { readConfigFile } from '../../config/config-file.ts';
 import { MACHINE_NAME, type Machine, parseHost } from './machine.ts';
 
 export interface ClusterDescription {

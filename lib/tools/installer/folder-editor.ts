@@ -12,7 +12,7 @@ import { linesOfKeyFile } from '../../archive/encryption/archive-keys.ts';
 import { PLAIN } from '../../protocol/archive-document.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { parseOptions } from '../../daemon/config/parse-options.ts';
+import { parseOptions } from '../../config/parse-options.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { dropInOf } from './machine-settings.ts';
 import { type Machine, urlOfMachine } from './machine.ts';

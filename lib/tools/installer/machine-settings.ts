@@ -1,6 +1,6 @@
 /** Decides what a machine runs with: the node's configuration, and the drop-in for its systemd unit. */
 import { fileURLToPath } from 'node:url';
-import type { OptionName } from '../../daemon/config/schema.ts';
+import type { OptionName } from '../../config/schema.ts';
 import { allowedNetworksOf } from './allowed-networks.ts';
 import type { ClusterDescription } from './cluster-description.ts';
 import { type Machine, isAddress, urlOfMachine } from './machine.ts';

@@ -1,7 +1,7 @@
 /** Parses the machines on the command line of `shiplog init`, each written as `[NAME=]HOST[:PORT]`. */
 import { isIP } from 'node:net';
 import { ShiplogError } from '../../base/errors.ts';
-import { OPTIONS } from '../../daemon/config/schema.ts';
+import { OPTIONS } from '../../config/schema.ts';
 
 export interface Machine {
   /** The name of the node, of its folder and of its systemd instance. */

@@ -8,7 +8,7 @@ import { CredentialFile } from '../../env/disk/credential-file.ts';
 import { variable } from '../../env/variables.ts';
 import { formatSetting } from '../../s3/aws-profile.ts';
 import { findS3Credentials } from '../../s3/s3-credentials.ts';
-import { certificatesIn, readTls } from '../../daemon/config/tls-files.ts';
+import { certificatesIn, readTls } from '../../config/tls-files.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { PACKAGE_FILES, readPackages } from './package-file.ts';
 import type { Files } from './private-files.ts';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { contentLines } from '../../base/typed-text.ts';
 import type { AccessToken } from '../../protocol/access-token.ts';
-import { formatToken, parseTokens } from '../../daemon/config/token-file.ts';
+import { formatToken, parseTokens } from '../../config/token-file.ts';
 import type { FolderEditor } from './folder-editor.ts';
 import type { Machine } from './machine.ts';
 import { SHARED_FILES } from './shared-files.ts';

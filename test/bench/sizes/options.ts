@@ -4,7 +4,7 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import { MIB } from '../../../lib/base/limits.ts';
 import { integerIn } from '../../../lib/cli/arguments/common-options.ts';
 import { parseSize } from '../../../lib/cli/arguments/size-argument.ts';
-import { size } from '../../../lib/daemon/config/option-types.ts';
+import { size } from '../../../lib/config/option-types.ts';
 import { STEPS, type Step } from './steps.ts';
 
 export interface SizesOptions {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Command } from 'commander';
 import { addConfigFlags } from '../../../lib/cli/arguments/config-flags.ts';
-import { OPTIONS, OPTION_NAMES, flagOf } from '../../../lib/daemon/config/schema.ts';
+import { OPTIONS, OPTION_NAMES, flagOf } from '../../../lib/config/schema.ts';
 
 describe("the help for a node's flags", () => {
   const help = addConfigFlags(new Command()).helpInformation().replaceAll(/\s+/g, ' ');

@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { load, loadAll } from 'js-yaml';
-import { composeConfig } from '../../../lib/daemon/config/load.ts';
-import type { Config } from '../../../lib/daemon/config/schema.ts';
-import { parseTokens } from '../../../lib/daemon/config/token-file.ts';
+import { composeConfig } from '../../../lib/config/load.ts';
+import type { Config } from '../../../lib/config/schema.ts';
+import { parseTokens } from '../../../lib/config/token-file.ts';
 import { requires } from '../../support/requires.ts';
 
 const PROJECT = join(import.meta.dirname, '../../..');

@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { isShiplogError } from '../../../lib/base/errors.ts';
-import { composeConfig } from '../../../lib/daemon/config/load.ts';
-import { OPTION_NAMES, variableOf } from '../../../lib/daemon/config/schema.ts';
+import { composeConfig } from '../../../lib/config/load.ts';
+import { OPTION_NAMES, variableOf } from '../../../lib/config/schema.ts';
 import { type FuzzTarget, always } from './fuzz-target.ts';
 import { type Json, spoiledBytes, spoiledJson } from './spoiled.ts';
 

@@ -25,7 +25,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   '@koa/router': ['http', 'redis/routes'],
   'better-sqlite3': ['storage/sqlite', 'env'],
   'js-yaml': ['env'],
-  chokidar: ['daemon/config'],
+  chokidar: ['config'],
   winston: ['env/observe'],
   '@prometheus-io/client': ['env/observe'],
   commander: ['cli'],
@@ -60,7 +60,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   ],
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
-  'node:tls': ['env', 'http', 'daemon/config', 'redis/import'],
+  'node:tls': ['env', 'http', 'config', 'redis/import'],
   'node:net': [
     'env',
     'http',
@@ -146,7 +146,11 @@ describe('the architecture', () => {
   });
 
   it('has no circle of imports', () => {
-    expect(findCircle().map((file) => relative(PROJECT, file))).to.deep.equal([]);
+    expect(findCircle(IMPORTS, (file) => relative(PROJECT, file))).to.deep.equal([]);
+  });
+
+  it('has no circle between the folders of lib', () => {
+    expect(findCircle([...IMPORTS, ...LAZY_IMPORTS], (file) => folderOf(file) ?? file)).to.deep.equal([]);
   });
 
   for (const [folder, layers] of tableOfLayers()) {
@@ -325,24 +329,25 @@ function filesLoadedBy(entries: readonly string[]): string[] {
   return [...loaded];
 }
 
-/** Returns the files of one circle of imports, or nothing if there is none. Imports of types count. */
-function findCircle(): readonly string[] {
-  const importsOfFile = Map.groupBy(
-    IMPORTS.filter(({ specifier }) => specifier.startsWith('.')),
-    ({ file }) => file,
-  );
+/** Returns the parts, such as files or folders, of one circle of imports, if any. Imports of types count. */
+function findCircle(imports: readonly Import[], partOf: (file: string) => string): readonly string[] {
+  const edges = imports
+    .filter(({ specifier }) => specifier.startsWith('.'))
+    .map(({ file, specifier }) => ({ from: partOf(file), to: partOf(resolve(dirname(file), specifier)) }))
+    .filter(({ from, to }) => from !== to);
+  const edgesFrom = Map.groupBy(edges, ({ from }) => from);
   const cleared = new Set<string>();
-  const visit = (file: string, path: readonly string[]): readonly string[] => {
-    if (path.includes(file)) return path.slice(path.indexOf(file));
-    if (cleared.has(file)) return [];
-    for (const { specifier } of importsOfFile.get(file) ?? []) {
-      const circle = visit(resolve(dirname(file), specifier), [...path, file]);
+  const visit = (part: string, path: readonly string[]): readonly string[] => {
+    if (path.includes(part)) return path.slice(path.indexOf(part));
+    if (cleared.has(part)) return [];
+    for (const { to } of edgesFrom.get(part) ?? []) {
+      const circle = visit(to, [...path, part]);
       if (circle.length > 0) return circle;
     }
-    cleared.add(file);
+    cleared.add(part);
     return [];
   };
-  return FILES.map((file) => visit(file, [])).find((circle) => circle.length > 0) ?? [];
+  return [...edgesFrom.keys()].map((part) => visit(part, [])).find((circle) => circle.length > 0) ?? [];
 }
 
 function packageOf(specifier: string): string {

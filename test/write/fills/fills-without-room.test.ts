@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { executeBatch } from '../../../lib/services/write-api.ts';
 import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
-import { boundsIn } from '../../../lib/daemon/config/eviction-option.ts';
+import { boundsIn } from '../../../lib/config/eviction-option.ts';
 import { put } from '../../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { engineOf } from '../../services/past/undo-pair.ts';

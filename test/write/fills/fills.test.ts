@@ -7,7 +7,7 @@ import type { LiveNodeOptions } from '../../../lib/node/live-options.ts';
 import { pageIdOf } from '../../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
-import { boundsIn } from '../../../lib/daemon/config/eviction-option.ts';
+import { boundsIn } from '../../../lib/config/eviction-option.ts';
 import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
 import { promote } from '../../cluster/promotion/three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';

@@ -1,12 +1,12 @@
-import type * as Options from '../../../../lib/daemon/config/schema.ts';
+import type * as Options from '../../../../lib/config/schema.ts';
 import type { Checkout } from '../checkout.ts';
 
 /** Describes the options of a node. Their flags are among the facts of `shiplog serve`. */
 export async function optionFacts(checkout: Checkout): Promise<string[]> {
   const schema = await checkout.import<typeof Options>(
+    'lib/config/schema.ts',
     'lib/daemon/config/schema.ts',
     'lib/server/config/schema.ts',
-    'lib/config/schema.ts',
   );
   return schema.OPTION_NAMES.flatMap((name) => {
     const subject = `option ${name}`;

@@ -7,7 +7,7 @@ import type { RedisResult } from '../../../../lib/redis/primary/commands/redis-w
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import type { LiveNodeOptions } from '../../../../lib/node/live-options.ts';
 import { formatPosition } from '../../../../lib/protocol/position.ts';
-import { boundsIn } from '../../../../lib/daemon/config/eviction-option.ts';
+import { boundsIn } from '../../../../lib/config/eviction-option.ts';
 import { ArbitratedCluster } from '../../../cluster/auto-failover/arbitrated-cluster.ts';
 import { executeSingle } from '../../../support/execute.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -5,14 +5,14 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readTls } from '../../../lib/daemon/config/tls-files.ts';
-import { TlsReloader } from '../../../lib/daemon/config/tls-reloader.ts';
-import type { TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
-import { RealClock } from '../../../lib/env/time/real-clock.ts';
-import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
-import { eventually } from '../../support/cluster.ts';
-import { TestCa } from '../../support/test-ca.ts';
-import { requires } from '../../support/requires.ts';
+import { readTls } from '../../lib/config/tls-files.ts';
+import { TlsReloader } from '../../lib/config/tls-reloader.ts';
+import type { TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealDisk } from '../../lib/env/disk/real-disk.ts';
+import { eventually } from '../support/cluster.ts';
+import { TestCa } from '../support/test-ca.ts';
+import { requires } from '../support/requires.ts';
 
 /** A deployment writes all files anew, also that of the CAs, whose content stays what it was. */
 describe('TlsReloader, while a file is written again with what it already says', () => {

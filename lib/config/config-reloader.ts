@@ -1,8 +1,8 @@
 /** Reloads the configuration file when it changes, and applies the new options to the running node. */
 import { isDeepStrictEqual } from 'node:util';
-import { isShiplogError } from '../../base/errors.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import type { Disk } from '../../env/disk/disk.ts';
+import { isShiplogError } from '../base/errors.ts';
+import type { Clock } from '../env/time/clock.ts';
+import type { Disk } from '../env/disk/disk.ts';
 import { FileReloader, type Reading } from './file-reloader.ts';
 import { type ConfigInput, composeConfig } from './load.ts';
 import { type Config, OPTION_NAMES, type OptionName, contradictions, isLive } from './schema.ts';

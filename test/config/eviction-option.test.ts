@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { Command } from 'commander';
-import { addConfigFlags, configInput } from '../../../lib/cli/arguments/config-flags.ts';
-import { planCluster, serveFlags } from '../../../lib/cli/local-cluster/cluster-plan.ts';
-import { boundsIn } from '../../../lib/daemon/config/eviction-option.ts';
-import { composeConfig } from '../../../lib/daemon/config/load.ts';
+import { addConfigFlags, configInput } from '../../lib/cli/arguments/config-flags.ts';
+import { planCluster, serveFlags } from '../../lib/cli/local-cluster/cluster-plan.ts';
+import { boundsIn } from '../../lib/config/eviction-option.ts';
+import { composeConfig } from '../../lib/config/load.ts';
 
 const TEXTS = ['spare=1KiB,spare=30s,all', 'a=b%2C/=1KiB,all', 'all/=1.5MiB,async'];
 

@@ -4,9 +4,9 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, createSecureContext } from 'node:tls';
-import { ShiplogError, messageOf } from '../../base/errors.ts';
-import type { Disk } from '../../env/disk/disk.ts';
-import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
+import { ShiplogError, messageOf } from '../base/errors.ts';
+import type { Disk } from '../env/disk/disk.ts';
+import type { TlsCredentials, TlsIdentity } from '../env/network/tls-credentials.ts';
 import { readConfigFile } from './config-file.ts';
 import type { Config } from './schema.ts';
 

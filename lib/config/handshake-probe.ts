@@ -5,8 +5,8 @@
  */
 import { duplexPair } from 'node:stream';
 import { type TLSSocket, connect, createSecureContext, createServer, getCACertificates } from 'node:tls';
-import { reasonOf, serverNameOf } from '../../env/network/tls-client.ts';
-import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
+import { reasonOf, serverNameOf } from '../env/network/tls-client.ts';
+import type { TlsCredentials, TlsIdentity } from '../env/network/tls-credentials.ts';
 
 const NO_CLIENT =
   'a CA in clientCaFile has to sign it, for clients, too, ' +

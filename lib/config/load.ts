@@ -2,8 +2,8 @@
  * Merges the sources of configuration. Flags override `SHIPLOG_*` variables, which override the file, which
  * overrides the defaults. An invalid value is an error even if another source overrides it.
  */
-import { ShiplogError } from '../../base/errors.ts';
-import type { Disk } from '../../env/disk/disk.ts';
+import { ShiplogError } from '../base/errors.ts';
+import type { Disk } from '../env/disk/disk.ts';
 import { readConfigFile } from './config-file.ts';
 import { didYouMean } from './did-you-mean.ts';
 import { Refusal } from './option-types.ts';

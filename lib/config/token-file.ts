@@ -13,11 +13,11 @@
  * but never quote it.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type AccessToken, SCOPES, type Scope, isScope } from '../../protocol/access-token.ts';
-import { ShiplogError } from '../../base/errors.ts';
-import { contentLines, wordsOf } from '../../base/typed-text.ts';
-import type { Disk } from '../../env/disk/disk.ts';
-import type { Random } from '../../env/random.ts';
+import { type AccessToken, SCOPES, type Scope, isScope } from '../protocol/access-token.ts';
+import { ShiplogError } from '../base/errors.ts';
+import { contentLines, wordsOf } from '../base/typed-text.ts';
+import type { Disk } from '../env/disk/disk.ts';
+import type { Random } from '../env/random.ts';
 import { readConfigFile } from './config-file.ts';
 import { type TokenTerms, formatTerms, likelyMistakesIn, parseTerms } from './token-terms.ts';
 

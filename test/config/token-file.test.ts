@@ -3,8 +3,8 @@ import { EventEmitter, once } from 'node:events';
 import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type AccessToken, SCOPES } from '../../../lib/protocol/access-token.ts';
-import { ShiplogError } from '../../../lib/base/errors.ts';
+import { type AccessToken, SCOPES } from '../../lib/protocol/access-token.ts';
+import { ShiplogError } from '../../lib/base/errors.ts';
 import {
   countScopes,
   describeScopes,
@@ -14,12 +14,12 @@ import {
   parseTokens,
   readTokens,
   tokenWarnings,
-} from '../../../lib/daemon/config/token-file.ts';
-import { createTokenReloader } from '../../../lib/daemon/config/token-reloader.ts';
-import type { FileReloader } from '../../../lib/daemon/config/file-reloader.ts';
-import { RealClock } from '../../../lib/env/time/real-clock.ts';
-import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
-import { RealRandom } from '../../../lib/env/real-random.ts';
+} from '../../lib/config/token-file.ts';
+import { createTokenReloader } from '../../lib/config/token-reloader.ts';
+import type { FileReloader } from '../../lib/config/file-reloader.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealDisk } from '../../lib/env/disk/real-disk.ts';
+import { RealRandom } from '../../lib/env/real-random.ts';
 
 const ONE = '1'.repeat(32);
 const TWO = `${'two-._~+/'.repeat(4)}==`;

@@ -3,10 +3,10 @@ import { EventEmitter, once } from 'node:events';
 import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ConfigInput, loadConfig } from '../../../lib/daemon/config/load.ts';
-import { type ConfigChange, ConfigReloader } from '../../../lib/daemon/config/config-reloader.ts';
-import { RealClock } from '../../../lib/env/time/real-clock.ts';
-import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { type ConfigInput, loadConfig } from '../../lib/config/load.ts';
+import { type ConfigChange, ConfigReloader } from '../../lib/config/config-reloader.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealDisk } from '../../lib/env/disk/real-disk.ts';
 
 describe('ConfigReloader', () => {
   let directory: string;

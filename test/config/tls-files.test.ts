@@ -2,20 +2,15 @@ import { expect } from 'chai';
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ShiplogError } from '../../../lib/base/errors.ts';
-import {
-  type TlsFiles,
-  expiryOf,
-  namesInCertificate,
-  readTls,
-} from '../../../lib/daemon/config/tls-files.ts';
-import { TlsReloader } from '../../../lib/daemon/config/tls-reloader.ts';
-import { RealClock } from '../../../lib/env/time/real-clock.ts';
-import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
-import { rejectionOf } from '../../env/rejection.ts';
-import { eventually } from '../../support/cluster.ts';
-import { requires } from '../../support/requires.ts';
-import { type IssuedCertificate, TestCa } from '../../support/test-ca.ts';
+import { ShiplogError } from '../../lib/base/errors.ts';
+import { type TlsFiles, expiryOf, namesInCertificate, readTls } from '../../lib/config/tls-files.ts';
+import { TlsReloader } from '../../lib/config/tls-reloader.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealDisk } from '../../lib/env/disk/real-disk.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { eventually } from '../support/cluster.ts';
+import { requires } from '../support/requires.ts';
+import { type IssuedCertificate, TestCa } from '../support/test-ca.ts';
 
 const NO_FILES: TlsFiles = {
   certFile: undefined,

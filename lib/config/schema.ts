@@ -4,10 +4,10 @@
  * Each option has three names, which all come from this table: a key in the configuration file (`dataDir`),
  * an environment variable (`SHIPLOG_DATA_DIR`) and a flag (`--data-dir`).
  */
-import { GIB, LIMITS, MIB } from '../../base/limits.ts';
-import { strongerAck } from '../../protocol/ack-level.ts';
-import { isLoopback } from '../../protocol/node-url.ts';
-import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../../protocol/queues-document.ts';
+import { GIB, LIMITS, MIB } from '../base/limits.ts';
+import { strongerAck } from '../protocol/ack-level.ts';
+import { isLoopback } from '../protocol/node-url.ts';
+import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../protocol/queues-document.ts';
 import { evictionBounds } from './eviction-option.ts';
 import {
   type OptionType,

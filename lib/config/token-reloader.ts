@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { AccessToken } from '../../protocol/access-token.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import type { Disk } from '../../env/disk/disk.ts';
+import type { AccessToken } from '../protocol/access-token.ts';
+import type { Clock } from '../env/time/clock.ts';
+import type { Disk } from '../env/disk/disk.ts';
 import { FileReloader } from './file-reloader.ts';
 import { parseTokens } from './token-file.ts';
 

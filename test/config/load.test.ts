@@ -3,16 +3,16 @@ import { execFileSync } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ShiplogError } from '../../../lib/base/errors.ts';
-import { isLoopback } from '../../../lib/protocol/node-url.ts';
-import { FileReloader, type Reading } from '../../../lib/daemon/config/file-reloader.ts';
-import { type ConfigInput, composeConfig, loadConfig } from '../../../lib/daemon/config/load.ts';
-import { Refusal } from '../../../lib/daemon/config/option-types.ts';
-import { OPTIONS, OPTION_NAMES, flagOf, variableOf } from '../../../lib/daemon/config/schema.ts';
-import { RealClock } from '../../../lib/env/time/real-clock.ts';
-import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
-import { rejectionOf } from '../../env/rejection.ts';
-import { timeSince } from '../../support/test-times.ts';
+import { ShiplogError } from '../../lib/base/errors.ts';
+import { isLoopback } from '../../lib/protocol/node-url.ts';
+import { FileReloader, type Reading } from '../../lib/config/file-reloader.ts';
+import { type ConfigInput, composeConfig, loadConfig } from '../../lib/config/load.ts';
+import { Refusal } from '../../lib/config/option-types.ts';
+import { OPTIONS, OPTION_NAMES, flagOf, variableOf } from '../../lib/config/schema.ts';
+import { RealClock } from '../../lib/env/time/real-clock.ts';
+import { RealDisk } from '../../lib/env/disk/real-disk.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { timeSince } from '../support/test-times.ts';
 
 const nothing: ConfigInput = { environment: {}, flags: {} };
 
@@ -417,13 +417,13 @@ describe('configuration', () => {
 
   for (const name of ['default', 'primary', 'replica']) {
     it(`takes the example config/${name}.json`, async () => {
-      const file = join(import.meta.dirname, `../../../config/${name}.json`);
+      const file = join(import.meta.dirname, `../../config/${name}.json`);
       expect((await loadConfig(new RealDisk(), { ...nothing, file })).values.port).to.equal(4455);
     });
   }
 
   it('has the defaults in config/default.json', async () => {
-    const file = join(import.meta.dirname, '../../../config/default.json');
+    const file = join(import.meta.dirname, '../../config/default.json');
     const { values } = await loadConfig(new RealDisk(), { ...nothing, file });
     expect(values).to.deep.equal(composeConfig(nothing, undefined).values);
   });

@@ -1,6 +1,6 @@
 /** Formats and parses the words between a token's scope and its secret: `name=shop prefix=shop/ quota=1GiB`. */
-import { type AccessToken, LIMITABLE_SCOPES, type Scope } from '../../protocol/access-token.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { type AccessToken, LIMITABLE_SCOPES, type Scope } from '../protocol/access-token.ts';
+import { LIMITS } from '../base/limits.ts';
 import { Refusal, formatSize, size } from './option-types.ts';
 
 export type TokenTerms = Pick<AccessToken, 'name' | 'prefixes' | 'quotaBytes'>;

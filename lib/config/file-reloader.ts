@@ -9,8 +9,8 @@
  */
 import { basename, dirname, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';
-import { type Clock, type Timer, sleep } from '../../env/time/clock.ts';
-import type { Disk } from '../../env/disk/disk.ts';
+import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
+import type { Disk } from '../env/disk/disk.ts';
 import { readConfigFile } from './config-file.ts';
 
 export interface FileReloaderOptions {

@@ -1,7 +1,7 @@
 /** Parses the option `evict`: a list of bounds such as `cache/=2GiB` or `redis/1/=512MiB,all,spare=30s`. */
-import { KIB } from '../../base/limits.ts';
-import type { EvictionBound } from '../../protocol/eviction-bound.ts';
-import { LOCK_PREFIX } from '../../protocol/lock-prefix.ts';
+import { KIB } from '../base/limits.ts';
+import type { EvictionBound } from '../protocol/eviction-bound.ts';
+import { LOCK_PREFIX } from '../protocol/lock-prefix.ts';
 import { type OptionType, Refusal, duration, listOf, size } from './option-types.ts';
 import { PREFIX_EXPECTED, decodePrefix } from './token-terms.ts';
 

@@ -1,9 +1,9 @@
 /** Reads the text files of a configuration: options, access tokens, certificates and keys. */
-import { ShiplogError } from '../../base/errors.ts';
-import { MIB } from '../../base/limits.ts';
-import { isUtf16 } from '../../base/typed-text.ts';
-import { unreadableFile } from '../../env/system-error.ts';
-import type { Disk } from '../../env/disk/disk.ts';
+import { ShiplogError } from '../base/errors.ts';
+import { MIB } from '../base/limits.ts';
+import { isUtf16 } from '../base/typed-text.ts';
+import { unreadableFile } from '../env/system-error.ts';
+import type { Disk } from '../env/disk/disk.ts';
 
 /**
  * A configuration file may have at most this many bytes, which is enough for 250,000 access tokens. A larger

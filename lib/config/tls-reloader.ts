@@ -3,9 +3,9 @@
  * reloader validates all of them again, and passes on only a consistent set.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock, Timer } from '../../env/time/clock.ts';
-import type { Disk } from '../../env/disk/disk.ts';
-import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import type { Clock, Timer } from '../env/time/clock.ts';
+import type { Disk } from '../env/disk/disk.ts';
+import type { TlsCredentials } from '../env/network/tls-credentials.ts';
 import { FileReloader, type Reading } from './file-reloader.ts';
 import { type TlsFiles, expiryOf, namesOf, parseTls } from './tls-files.ts';
 

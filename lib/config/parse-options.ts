@@ -1,5 +1,5 @@
 /** Parses the JSON of a configuration file into raw options and a list of problems. */
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../base/errors.ts';
 import { shortened, shown } from './shown.ts';
 
 export interface ParsedOptions {

@@ -11,7 +11,7 @@ import {
   nodeUrl,
   path,
   size,
-} from '../../../lib/daemon/config/option-types.ts';
+} from '../../lib/config/option-types.ts';
 
 const KIB = 1024;
 

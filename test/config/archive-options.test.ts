@@ -1,13 +1,13 @@
 import { expect } from 'chai';
-import { readKeyFile } from '../../../lib/archive/encryption/key-file.ts';
-import { shownValue } from '../../../lib/cli/arguments/config-flags.ts';
-import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
-import type { Variables } from '../../../lib/env/variables.ts';
-import { openConfiguredArchive } from '../../../lib/daemon/archive/configured-archive.ts';
-import { composeConfig } from '../../../lib/daemon/config/load.ts';
-import type { Config } from '../../../lib/daemon/config/schema.ts';
-import { rejectionOf } from '../../env/rejection.ts';
-import { MemoryDisk } from '../../support/memory-disk.ts';
+import { readKeyFile } from '../../lib/archive/encryption/key-file.ts';
+import { shownValue } from '../../lib/cli/arguments/config-flags.ts';
+import { createRealEnvironment } from '../../lib/env/real-environment.ts';
+import type { Variables } from '../../lib/env/variables.ts';
+import { openConfiguredArchive } from '../../lib/daemon/archive/configured-archive.ts';
+import { composeConfig } from '../../lib/config/load.ts';
+import type { Config } from '../../lib/config/schema.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { MemoryDisk } from '../support/memory-disk.ts';
 
 type Flags = Readonly<Record<string, unknown>>;
 

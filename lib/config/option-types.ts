@@ -4,15 +4,15 @@
  * error messages.
  */
 import * as v from 'valibot';
-import { looksLikeKey } from '../../archive/encryption/archive-keys.ts';
-import { RESTORE_ORDER, type RestoreOrder } from '../../archive/restore/restore-order.ts';
-import { validated } from '../../base/schema.ts';
-import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../../arbiter/arbiter-location.ts';
-import { formatArchiveUrl, parseArchiveUrl } from '../../archive/stores/archive-location.ts';
-import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../../protocol/ack-level.ts';
-import { DURATION_UNITS } from '../../base/duration.ts';
-import { GIB, KIB, MIB } from '../../base/limits.ts';
-import { parseNodeUrl } from '../../protocol/node-url.ts';
+import { looksLikeKey } from '../archive/encryption/archive-keys.ts';
+import { RESTORE_ORDER, type RestoreOrder } from '../archive/restore/restore-order.ts';
+import { validated } from '../base/schema.ts';
+import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../arbiter/arbiter-location.ts';
+import { formatArchiveUrl, parseArchiveUrl } from '../archive/stores/archive-location.ts';
+import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../protocol/ack-level.ts';
+import { DURATION_UNITS } from '../base/duration.ts';
+import { GIB, KIB, MIB } from '../base/limits.ts';
+import { parseNodeUrl } from '../protocol/node-url.ts';
 
 /** A parser returns this symbol for an invalid value. */
 const REFUSED = Symbol('refused');

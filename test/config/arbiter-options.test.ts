@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
-import type { Variables } from '../../../lib/env/variables.ts';
-import { openConfiguredArbiter } from '../../../lib/daemon/arbiter/configured-arbiter.ts';
-import { composeConfig } from '../../../lib/daemon/config/load.ts';
-import type { Config } from '../../../lib/daemon/config/schema.ts';
-import { rejectionOf } from '../../env/rejection.ts';
-import { MemoryDisk } from '../../support/memory-disk.ts';
+import { createRealEnvironment } from '../../lib/env/real-environment.ts';
+import type { Variables } from '../../lib/env/variables.ts';
+import { openConfiguredArbiter } from '../../lib/daemon/arbiter/configured-arbiter.ts';
+import { composeConfig } from '../../lib/config/load.ts';
+import type { Config } from '../../lib/config/schema.ts';
+import { rejectionOf } from '../env/rejection.ts';
+import { MemoryDisk } from '../support/memory-disk.ts';
 
 function configOf(flags: Readonly<Record<string, unknown>>): Config {
   return composeConfig({ environment: {}, flags: { ackDefault: 'step', ...flags } }, undefined).values;
