@@ -25,30 +25,29 @@ import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './
 import { countItems, pauseIn, workOf } from './large-work.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet } from './read-set.ts';
+import { type RunOutcome, failureOf } from './run-outcome.ts';
 
 /** Options for how a transaction group handles conflicts with other writers. */
 export interface Contention {
   readonly attemptsMax: number;
-  /**
-   * Lets newly queued transactions join a retry. Setting it also allows reservations, so leave it out for
-   * transactions on unrelated keys, which would all wait for one busy key.
-   */
+  readonly mayReserve: boolean;
+  /** Lets newly queued transactions join a retry. */
   readonly admitFollowers?: (() => void) | undefined;
   /** Restarts the timeouts of the transactions that are queued behind the group. */
   readonly noteProgress?: (() => void) | undefined;
-  /** Makes `run` give up if the transactions would write or have a long script. */
+  /** Makes `run` decline if the transactions would write or have a long script. */
   readonly onlyReads?: boolean | undefined;
 }
 
 /**
  * The result of one attempt:
  * - `done`: no further attempt is needed.
- * - `given-up`: see `onlyReads`.
+ * - `declined`: see `onlyReads`.
  * - `whole-read`: the commands are too heavy for the main thread, and start over in a worker thread.
  * - `incomplete`: they need unfetched keys, or had to wait for a key lock, and run again.
  * - `conflict`: another client has changed what they read.
  */
-type Outcome = 'done' | 'given-up' | 'whole-read' | 'incomplete' | 'conflict';
+type Outcome = 'done' | 'declined' | 'whole-read' | 'incomplete' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 const PROGRESS_INTERVAL_MS = 500;
@@ -93,12 +92,11 @@ export class OptimisticRun {
     this.#contention = contention;
     this.#database = database;
     this.#readSet = new ReadSet(transactions, dependencies, options, this.#noteProgress);
-    const isWanted = mayWrite && contention.admitFollowers !== undefined;
     this.#reservation = new GroupReservation({
       clock: dependencies.clock,
       database,
       call: options,
-      isWanted,
+      isWanted: mayWrite && contention.mayReserve,
       terms: () => ({
         mayFill: mayFill(transactions),
         role: roleOf(transactions),
@@ -107,20 +105,20 @@ export class OptimisticRun {
     });
   }
 
-  /**
-   * Runs the transactions and resolves their results. Returns false if it gives up under `onlyReads`.
-   * @throws SplitAndRetry if the commands exceed a limit; the errors of the client library.
-   */
-  async run(): Promise<boolean> {
+  run(): Promise<RunOutcome> {
+    return this.#run().catch(failureOf);
+  }
+
+  async #run(): Promise<RunOutcome> {
     const startMs = this.#dependencies.clock.monotonicMs();
     const outcome = await this.#runAttempts().finally(() => {
       this.#reservation.giveBack();
       this.#bulkCommit?.releaseLocks();
       if (this.#usesLongThread && this.#readSet.isLarge) this.#endLargeScript(startMs);
     });
-    if (outcome !== 'whole-read') return outcome === 'done';
+    if (outcome !== 'whole-read') return outcome;
     this.#isWholeRead = true;
-    return this.#dependencies.wholeReads.run(this.#transactions, this.#options.signal!, () => this.run());
+    return this.#dependencies.wholeReads.run(this.#transactions, this.#options.signal!, () => this.#run());
   }
 
   #endLargeScript(startMs: number): void {
@@ -141,7 +139,7 @@ export class OptimisticRun {
     return this.#bulkCommit?.holdsLocks === true;
   }
 
-  async #runAttempts(): Promise<Outcome> {
+  async #runAttempts(): Promise<RunOutcome | 'whole-read'> {
     const { clock, random } = this.#dependencies;
     const { admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#transactions.some(isAwaited);) {
@@ -155,9 +153,8 @@ export class OptimisticRun {
       conflictCount += 1;
       const attemptsMax = this.#holdsLocks ? GATEWAY_LIMITS.lockedAttemptsMax : Infinity;
       if (conflictCount >= Math.min(attemptsMax, this.#contention.attemptsMax)) {
-        throw new SplitAndRetry(
-          `TRYAGAIN nothing was written: the keys changed during each of ${conflictCount} attempts`,
-        );
+        const cause = `the keys changed during each of ${conflictCount} attempts`;
+        return failureOf(new SplitAndRetry(`TRYAGAIN nothing was written: ${cause}`));
       }
       if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
@@ -198,7 +195,7 @@ export class OptimisticRun {
   async #attempt(rows: FetchedRows): Promise<Outcome> {
     const readSet = this.#readSet;
     if (!this.#usesLongThread) checkDecodable(rows);
-    else if (this.#contention.onlyReads === true) return 'given-up';
+    else if (this.#contention.onlyReads === true) return 'declined';
     const commandCount = this.#transactions.reduce(
       (count, pending) => count + pending.transaction.commands.length,
       0,
@@ -223,7 +220,7 @@ export class OptimisticRun {
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'incomplete';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
-      else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'given-up';
+      else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'declined';
       else {
         for (const pending of transactions) {
           if (pending.hasScript) pending.caller.onScriptReads?.(evaluation.reads.keys());

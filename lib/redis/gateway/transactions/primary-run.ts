@@ -14,25 +14,26 @@ import {
 import type { Database } from '../store/database.ts';
 import type { GroupDependencies } from './group-dependencies.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
+import { type RunOutcome, failureOf } from './run-outcome.ts';
 
-/**
- * Runs transactions of one database on the primary, and resolves their results. Returns false if it declines
- * them. Nothing is written then, and the gateway must run them itself.
- * @throws the errors of the client library.
- */
+/** All transactions must have the same home database. */
 export async function runOnPrimary(
   given: readonly PendingTransaction[],
   dependencies: GroupDependencies,
   options: CallOptions,
-): Promise<boolean> {
-  if (isTooLarge(given)) return false;
-  // The primary reserves the keys for the request, so it must not overlap a reservation of this gateway.
-  const claim = dependencies.cluster.claims.claim(storedKeysOf(given));
+): Promise<RunOutcome> {
+  const { primaryRoute, claims } = dependencies.cluster;
+  let claim;
   try {
+    if (!(await primaryRoute.isOpen()) || isTooLarge(given)) return 'declined';
+    // The primary reserves the keys for the request, so it must not overlap a reservation of this gateway.
+    claim = claims.claim(storedKeysOf(given));
     if (claim.granted !== undefined) await claim.granted;
     return await sendUntilDecided(given, dependencies, options);
+  } catch (error) {
+    return failureOf(error);
   } finally {
-    claim.release();
+    claim?.release();
   }
 }
 
@@ -40,13 +41,13 @@ async function sendUntilDecided(
   given: readonly PendingTransaction[],
   dependencies: GroupDependencies,
   options: CallOptions,
-): Promise<boolean> {
+): Promise<'done' | 'declined'> {
   const { cluster } = dependencies;
   const allowsPages = await cluster.allowsPages();
   let sendsScripts = false;
   for (;;) {
     const transactions = given.filter(isAwaited);
-    if (transactions.length === 0) return true;
+    if (transactions.length === 0) return 'done';
     const keys = storedKeysOf(transactions);
     const terms = {
       keys,
@@ -64,16 +65,16 @@ async function sendUntilDecided(
       }
       if (answer.hasMessages === true) cluster.channels.notePublished(position);
       finish(transactions, answer, dependencies);
-      return true;
+      return 'done';
     }
     for (const pending of transactions) pending.mayHaveWritten = false;
     if (answer.declined === 'unknown-script' && !sendsScripts) sendsScripts = true;
-    else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
+    else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return 'declined';
     else {
       noteUndeclaredWrites(transactions, dependencies.scripts);
       // An abandoned write could arrive late, and overwrite one of the script's undeclared keys. So run the
       // script in the gateway, which learns the keys and waits for older writes to them.
-      if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
+      if (transactions.some((pending) => pending.isBesideAbandoned)) return 'declined';
     }
   }
 }
