@@ -19,13 +19,13 @@ export interface FollowerTableOptions {
   readonly members: Pick<MemberList, 'all'>;
 }
 
-/** Identifies a log stream and the node that reads it. An anonymous reader has no node id. */
+/** An anonymous reader has no node id. */
 export interface StreamRef {
   readonly streamId: string;
   readonly nodeId: string | undefined;
 }
 
-/** Keeps one record in memory for each follower of this node, including disconnected followers. */
+/** Keeps a record in memory for each follower of this node, including disconnected ones. */
 export class FollowerTable {
   readonly #options: FollowerTableOptions;
   readonly #followers = new Map<string, Follower>();
@@ -42,21 +42,20 @@ export class FollowerTable {
     return this.#followers.get(nodeId);
   }
 
-  /** Returns the follower that reads this stream, or undefined if the stream is anonymous or has ended. */
+  /** Returns undefined if the stream is anonymous or has ended. */
   ofStream({ nodeId, streamId }: StreamRef): Follower | undefined {
     const follower = nodeId === undefined ? undefined : this.#followers.get(nodeId);
     return follower?.streamId === streamId ? follower : undefined;
   }
 
-  /** Returns how long the follower has been behind this node's log, or 0 if it has applied everything. */
   lagMs(follower: Follower): number {
     const { wal, clock } = this.#options;
     return lagMs(follower, { ownDurableLsn: wal.end.lsn, nowMs: clock.monotonicMs() });
   }
 
   /**
-   * If the table is full, forgets one disconnected follower to make room, preferably one that is not a
-   * member. The table's size is limited because a peer can invent any number of node ids.
+   * Forgets one disconnected follower, preferably not a member. The table needs a limit because a peer can
+   * invent any number of node ids.
    * @throws ShiplogError `overloaded` if the table is full and every follower is connected.
    */
   evictIfFull(): void {
@@ -81,7 +80,7 @@ export class FollowerTable {
     if (follower !== undefined) this.#followers.set(follower.nodeId, { ...follower, sentLsn });
   }
 
-  /** Records a confirmation. `members` is the member list that the follower has saved, or null if unknown. */
+  /** `members` is the list that the follower has saved, or null if that is unknown. */
   confirm(follower: Follower, confirmation: Confirmation, members: readonly Member[] | null): void {
     const { wal, clock } = this.#options;
     const state = { members, ownDurableLsn: wal.end.lsn, nowMs: clock.monotonicMs() };
@@ -93,7 +92,7 @@ export class FollowerTable {
     if (follower !== undefined) this.#followers.set(follower.nodeId, disconnected(follower));
   }
 
-  /** Deletes a follower's record, unless the follower is connected. */
+  /** Keeps a follower that is connected. */
   forget(nodeId: string): void {
     if (this.#followers.get(nodeId)?.streamId === null) this.#followers.delete(nodeId);
   }

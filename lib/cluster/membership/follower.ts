@@ -1,4 +1,4 @@
-/** Defines a node's record of one follower, and the pure functions that update the record. */
+/** A node's record of one follower, and the pure functions that update it. */
 import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { Member } from './member-list.ts';
 
@@ -7,12 +7,8 @@ export interface FollowerIdentity {
   readonly nodeId: string;
   readonly name: string;
   readonly url: string;
-  /**
-   * The newest version of the log's operation format that the follower can decode: see
-   * `protocol/write-level`.
-   */
   readonly writeLevel: number;
-  /** True if the follower never becomes the primary by an automatic failover, and so needs no arbiter. */
+  /** Such a follower needs no arbiter. */
   readonly neverTakesOver?: boolean | undefined;
   /** True if the follower accepts groups that the primary is still syncing. */
   readonly takesEarly?: boolean | undefined;
@@ -20,32 +16,19 @@ export interface FollowerIdentity {
   readonly version?: string | undefined;
 }
 
-/** What a follower reports about its progress. */
 export interface Confirmation {
   readonly epochId: string;
   readonly durableLsn: number;
   readonly appliedLsn: number;
   /** How far the replica's clock is ahead of cluster time. It is absent while they agree. */
   readonly clockAheadMs?: number | undefined;
-  /**
-   * False while the replica is still downloading a snapshot. Its confirmations then do not count toward
-   * acknowledging a write.
-   */
+  /** False while the replica downloads a snapshot. Its confirmations then acknowledge no write. */
   readonly isReady: boolean;
-  /**
-   * The sequence number of the last member list that the replica has received. Lists are numbered from 1 on
-   * each stream. If the replica has not saved that list to disk yet, the value is 0.
-   */
+  /** The number of the last member list received, or 0 until it is saved. Each stream counts from 1. */
   readonly listCount?: number | undefined;
-  /**
-   * The sequence number of a request for a read lease, if the replica is asking for one. A read lease is a
-   * time-limited right to serve up-to-date reads (see `step-lease.ts`).
-   */
+  /** The sequence number of a request for a lease. */
   readonly leaseRequest?: number | undefined;
-  /**
-   * Tells the primary that the replica has received a read lease. The value is the sequence number of the
-   * request that the primary granted.
-   */
+  /** The sequence number of the request whose lease the replica has received. */
   readonly receivedGrant?: number | undefined;
   /** Comes with a request for a lease: the longest one that the replica agrees to. The default is `LEASE_MS`. */
   readonly leaseMsMax?: number | undefined;
@@ -54,38 +37,26 @@ export interface Confirmation {
    * clock is one round trip ahead of it.
    */
   readonly echoMs?: number | undefined;
-  /**
-   * The result of the last integrity check of the replica's SQLite table; undefined before the first check.
-   */
+  /** The result of the table's last integrity check, if there was one. */
   readonly table?: TableFinding | undefined;
 }
 
 export interface Follower extends FollowerIdentity {
-  /** The id of the follower's open stream, or null while the follower is disconnected. */
+  /** Null while the follower is disconnected. */
   readonly streamId: string | null;
   readonly sentLsn: number;
   readonly durableLsn: number;
   readonly appliedLsn: number;
   readonly isReady: boolean;
-  /**
-   * True once the follower has confirmed a log position. This distinguishes a real replica from an arbitrary
-   * HTTP client that has only requested the log.
-   */
+  /** Tells a real replica from any HTTP client that has only requested the log. */
   readonly hasConfirmed: boolean;
-  /**
-   * The last member list that this node sent to the follower. It is null until the follower confirms that it
-   * has saved that list.
-   */
+  /** The last list sent to the follower. It is null until the follower confirms that it has saved it. */
   readonly members: readonly Member[] | null;
   readonly table: TableFinding | undefined;
   /** The monotonic time of the follower's last request or confirmation. */
   readonly lastContactMs: number;
-  /**
-   * The LSN that is used to measure the follower's lag. It was the end of this node's log at the time
-   * `awaitedSinceMs`. While the follower has not applied this LSN, its lag is counted from that time.
-   */
+  /** The end of this node's log at the monotonic time `awaitedSinceMs`. See `confirmed`. */
   readonly awaitedLsn: number;
-  /** The monotonic time at which `awaitedLsn` was the end of this node's log. */
   readonly awaitedSinceMs: number;
 }
 
@@ -119,21 +90,17 @@ export function connected(
   };
 }
 
-/**
- * Returns `follower`, updated with the progress that it has reported in `confirmation`. The confirmed LSNs
- * never decrease within one stream.
- */
+/** The confirmed LSNs never decrease within one stream. */
 export function confirmed(
   follower: Follower,
   confirmation: Confirmation,
   state: { members: readonly Member[] | null; ownDurableLsn: number; nowMs: number },
 ): Follower {
-  // Cap the reported LSN at `sentLsn`, because a follower cannot have stored more than this node sent.
+  // A follower cannot have stored more than this node sent.
   const durableLsn = Math.min(Math.max(follower.durableLsn, confirmation.durableLsn), follower.sentLsn);
   const appliedLsn = Math.min(Math.max(follower.appliedLsn, confirmation.appliedLsn), durableLsn);
-  // To measure lag, this node notes the current end of its log in `awaitedLsn`, and times how long the
-  // follower takes to apply that LSN. Then it repeats with the new end. Timing a full catch-up would not
-  // work, because under steady writes the follower is always slightly behind.
+  // The lag is the time that the follower takes to apply `awaitedLsn`, which then moves to the log's new end.
+  // Timing a full catch-up would not work, because under steady writes a follower is always behind.
   const hasReachedMark = appliedLsn >= follower.awaitedLsn;
   return {
     ...follower,

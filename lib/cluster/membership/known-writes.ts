@@ -21,9 +21,9 @@ export interface WriteReader {
 }
 
 export interface KnownWritesOptions {
-  /** Returns the highest write level that the log has ever contained. */
+  /** The highest write level that the log has ever contained. */
   readonly levelInLog: () => number;
-  /** Lists all members and followers except this node. */
+  /** All members and followers except this node. */
   readonly readers: () => readonly WriteReader[];
 }
 
@@ -42,8 +42,8 @@ export class KnownWrites {
   }
 
   /**
-   * Checks that every reader can decode this kind of write. Call this before accepting the write.
-   * @throws ShiplogError `outdated-member` if a member cannot decode it.
+   * Call this before accepting the write.
+   * @throws ShiplogError `outdated-member` if a reader cannot decode it.
    */
   admit(kind: WriteKind): void {
     const { level, what } = WRITE_KINDS[kind];
@@ -74,16 +74,13 @@ export class KnownWrites {
     return true;
   }
 
-  /** Returns whether every member and follower supports this kind of write. Unlike `admit`, it refuses nothing. */
+  /** Unlike `admit`, this does not raise `neededLevel`. */
   isKnownToAll(kind: WriteKind): boolean {
     const { level } = WRITE_KINDS[kind];
     return this.#options.readers().every(({ writeLevel = FIRST_WRITE_LEVEL }) => writeLevel >= level);
   }
 
-  /**
-   * Refuses a follower whose release is too old to decode everything in the log.
-   * @throws ShiplogError `outdated-member`.
-   */
+  /** @throws ShiplogError `outdated-member` if a follower at this level cannot decode the whole log. */
   refuseOutdated(writeLevel: number): void {
     const needed = this.neededLevel;
     if (writeLevel < needed) {

@@ -2,11 +2,11 @@
  * Stores the list of the cluster's nodes. The primary adds replicas as they connect, and every node saves a
  * copy.
  *
- * A member is "settled" when every other replica has saved a list that contains it. Only settled members
- * count toward acknowledging a write. The reason is that, in a failover, the candidate for primary contacts
- * only the members in its own list. It could miss a write that only an unlisted member holds.
+ * A member is "settled" when every other replica (with an arbiter, every holder) has saved a list that
+ * contains it. Only settled members count toward acknowledging a write. The target of a failover asks only
+ * the members that it knows, so it could miss a write that only an unlisted member has.
  *
- * The URLs of removed members are kept too. If a removed primary comes back, it can then be told which node
+ * The URLs of removed members are kept too, so that a removed primary that comes back can be told which node
  * has replaced it.
  */
 import * as v from 'valibot';
@@ -18,29 +18,22 @@ import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.
 export interface Member {
   readonly nodeId: string;
   readonly name: string;
-  /** The URL at which other nodes reach this member. */
   readonly url: string;
-  /** True once every replica has saved a list that contains this member, so that no promotion can miss it. */
   readonly isSettled?: boolean;
-  /**
-   * The newest version of the log's operation format that the member can decode: see `protocol/write-level`.
-   * It is absent until a primary has recorded it.
-   */
+  /** Absent until a primary has recorded it. */
   readonly writeLevel?: number;
 }
 
 /**
- * These patterns restrict the names and URLs of members. They allow no character that JSON would escape, so
- * that even the longest member list fits in one control frame of the replication stream.
+ * Names and URLs contain no character that JSON would escape, so that even the longest member list fits in
+ * one control frame of the replication stream.
  */
 export const MEMBER_NAME = /^[\w.-]{1,128}$/;
 export const MEMBER_URL = /^https?:\/\/[!#-[\]-~]{1,256}$/;
 
 const WRITE_LEVEL = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(9_999));
 
-/**
- * Validates a member. If `isSettled` or `writeLevel` is invalid, the member is accepted without that field.
- */
+/** An invalid `isSettled` or `writeLevel` is dropped, and the member is accepted. */
 const MEMBER = v.pipe(
   v.object({
     nodeId: ID,
@@ -56,7 +49,7 @@ const MEMBER = v.pipe(
   })),
 );
 
-/** Validates a member list from a peer. No node id may occur twice. */
+/** A member list from a peer. */
 export const MEMBERS = v.pipe(
   v.array(MEMBER),
   v.maxLength(LIMITS.membersMax),
@@ -69,9 +62,8 @@ interface MemberListContent {
 }
 
 /**
- * Validates members.json. Files from every earlier release must still open, so this is less strict than the
- * check of a list received from a peer. For example, `formerUrls` is optional because release 0.1 did not
- * write it.
+ * This is less strict than `MEMBERS`, because the files of every release must still open. For example,
+ * release 0.1 did not write `formerUrls`.
  */
 const CONTENT = v.object({
   members: v.optional(
@@ -94,7 +86,6 @@ const FILE_NAME = 'members.json';
 export class MemberList {
   readonly #file: DurableJsonFile;
   #content: MemberListContent;
-  /** The content that was last written to the file. */
   #saved: MemberListContent;
   readonly #listeners = new Set<() => void>();
 
@@ -116,7 +107,7 @@ export class MemberList {
     return this.#content.members;
   }
 
-  /** Returns the URLs of nodes that are no longer members, oldest first. */
+  /** Oldest first. */
   get formerUrls(): readonly string[] {
     return this.#content.formerUrls;
   }
@@ -132,14 +123,13 @@ export class MemberList {
     );
   }
 
-  /** Adds a member, or updates the member with the same node id. Resolves once the list is durable. */
+  /** Adds or updates a member. Resolves once the list is durable. */
   async add({ nodeId, name, url, writeLevel }: Member): Promise<void> {
     const known = this.all.find((each) => each.nodeId === nodeId);
     if (known !== undefined && matches(known, { nodeId, name, url, writeLevel })) return this.save();
     if (known === undefined && this.all.length >= LIMITS.membersMax) return;
-    // A member keeps its `isSettled` flag when its URL changes. This is safe even if a replica that has only
-    // the old URL tries to become the primary. That replica still knows that the member exists. It fails to
-    // reach the member, so the promotion is refused unless an operator forces it.
+    // A member stays settled when its URL changes. A replica with only the old URL still knows that the
+    // member exists. It fails to reach the member, so only a forced promotion succeeds.
     const level = writeLevel ?? known?.writeLevel;
     const member = {
       nodeId,
@@ -151,10 +141,7 @@ export class MemberList {
     return this.#change([...this.all.filter((each) => each.nodeId !== nodeId), member]);
   }
 
-  /**
-   * Marks all members as settled, so that they count toward acknowledging writes. Every replica must have
-   * saved the current list before this call.
-   */
+  /** Settles all members. Call this only once the replicas have saved the current list. */
   async settle(): Promise<void> {
     if (this.all.every((member) => member.isSettled === true)) return;
     return this.#change(this.all.map((member) => ({ ...member, isSettled: true })));
@@ -171,8 +158,7 @@ export class MemberList {
   }
 
   /**
-   * Remembers a node's URL in `formerUrls`, so that the node can later be told who the primary is. The node
-   * need not have been a member. For example, a new primary remembers the node that it used to follow.
+   * Adds a URL to `formerUrls`. The node need not have been a member: a new primary keeps its old upstream.
    */
   async keepUrl(url: string): Promise<void> {
     this.#content = { members: this.all, formerUrls: this.#withFormerUrls([url], this.all) };
@@ -195,10 +181,8 @@ export class MemberList {
   }
 
   /**
-   * Saves the list if it differs from the file. Calling this method again therefore retries a failed save.
-   *
-   * All changes that arrive during one save are written together by the next save, so a peer cannot queue up
-   * unbounded work.
+   * Saves the list if it differs from the file, so another call retries a failed save. The changes that
+   * arrive during one save share the next, so a peer cannot queue up unbounded work.
    */
   save(): Promise<void> {
     return this.#file.writeLatest(
@@ -211,7 +195,6 @@ export class MemberList {
     this.#file.onDiskFailed = listener;
   }
 
-  /** Closes the list's file: see `DurableJsonFile.close`. */
   close(): Promise<void> {
     return this.#file.close();
   }
@@ -222,10 +205,7 @@ export class MemberList {
   }
 }
 
-/**
- * Returns true if `known` has the given id, name, URL and log format version (`writeLevel`). The version is
- * compared only if it is given.
- */
+/** Compares `writeLevel` only if it is given. */
 function matches(
   known: Member,
   {

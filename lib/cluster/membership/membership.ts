@@ -1,8 +1,7 @@
 /**
  * Decides which followers become members, and whose confirmations count toward acknowledging a write. Only
- * the primary changes the member list; replicas store the list that it sends.
- *
- * A member's confirmations count only once every replica knows that member. `member-list.ts` explains why.
+ * the primary changes the member list; replicas store the list that it sends. `member-list.ts` explains
+ * settled members.
  */
 import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -19,22 +18,18 @@ export interface MembershipOptions {
   readonly nodeId: string;
   readonly members: Pick<MemberList, 'all' | 'add' | 'hasSaved' | 'settle'>;
   readonly followers: Pick<FollowerTable, 'all' | 'get' | 'ofStream' | 'forget'>;
-  /** Returns true if this node is the primary, and therefore owns the cluster's member list. */
   readonly isPrimary: () => boolean;
-  /**
-   * Returns the ids of the replicas that the leader record may name, or null if no record binds this node.
-   * No other replica can become the primary unless an operator forces it.
-   */
+  /** Returns the ids of the replicas that may be holders, or null if no leader record binds this node. */
   readonly recordedIds: () => readonly string[] | null;
 }
 
 export class Membership {
   readonly #options: MembershipOptions;
-  /** True once any follower has sent a confirmation since this node started or became the primary. */
+  /** True once any follower has confirmed since this node started or became the primary. */
   #hasConfirmation = false;
   /**
-   * The monotonic time at which this node started or became the primary. If no replica connects soon after
-   * this time, the primary logs a warning. It then sets this field to Infinity, so that it warns only once.
+   * The monotonic time at which this node started or became the primary. Infinity after `warnIfIsolated` has
+   * warned.
    */
   #termStartMs: number;
 
@@ -43,7 +38,6 @@ export class Membership {
     this.#termStartMs = options.clock.monotonicMs();
   }
 
-  /** Returns all members except this node. */
   get others(): readonly Member[] {
     return this.#options.members.all.filter((member) => member.nodeId !== this.#options.nodeId);
   }
@@ -62,16 +56,13 @@ export class Membership {
   }
 
   /**
-   * Lists the other members, each with the last LSN that it has confirmed to be on its disk. The LSN is null
-   * if the member must not count toward acknowledging a write. That is so in any of these cases:
-   * - The member is disconnected, or is still downloading a snapshot.
-   * - The member, or this node, is still missing from some replica's member list.
+   * Lists the other members, each with its durable LSN, or with null if it must not count toward
+   * acknowledging a write.
    */
   get confirmedMembers(): readonly ConfirmedMember[] {
     const { members, followers, nodeId } = this.#options;
-    // Confirmations do not count until every member has this primary in its member list (`isSettled`). A
-    // member that has never heard of this primary could be promoted without asking this primary's replicas. A
-    // write that only those replicas had confirmed would then be lost.
+    // The primary must be settled too. A member that has never heard of it could be promoted without asking
+    // its replicas, and would lose the writes that only they have confirmed.
     const isSettled = members.all.some((member) => member.nodeId === nodeId && member.isSettled === true);
     return this.others.map((member) => {
       const follower = followers.get(member.nodeId);
@@ -85,12 +76,7 @@ export class Membership {
     });
   }
 
-  /**
-   * Lists the nodes that must be able to decode this log: connected followers and offline members.
-   *
-   * Each entry has the version of the operation format that the node supports. A connected follower stated
-   * its version when it connected. An offline member's version comes from the member list.
-   */
+  /** The nodes that must be able to decode this log: connected followers and offline members. */
   get readers(): readonly WriteReader[] {
     const live = this.#options.followers.all.filter(({ streamId }) => streamId !== null);
     return [
@@ -115,10 +101,9 @@ export class Membership {
   }
 
   /**
-   * Is called when this node becomes the primary.
-   *
-   * Forgets the log position of each disconnected follower, because the follower may have followed another
-   * node in the meantime. This node then keeps its whole log until every member has reported a position.
+   * Call this when the node becomes the primary. It forgets the positions of disconnected followers, which
+   * may have followed another node meanwhile. This node then keeps its whole log until every member has
+   * reported a position.
    */
   beginTerm(): void {
     const { followers, clock } = this.#options;
@@ -128,13 +113,10 @@ export class Membership {
   }
 
   /**
-   * Is called whenever a follower reports its progress. The primary then checks whether all other members
-   * have saved the current member list. If they have, the primary flags every member as known to all
-   * (`isSettled`). Only members with that flag count toward acknowledging a write.
+   * On the primary, settles all members once the others have saved the current list.
    *
-   * With an arbiter, only the holders in its leader record must have saved the list. A holder that has come
-   * back under a new id never will. If the record is gone too, the primary can make it again only with that
-   * new id.
+   * With an arbiter, only the holders must have saved it. A holder that has come back under a new id never
+   * will. If the leader record is gone too, the primary can make it again only with that new id.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;
@@ -145,8 +127,7 @@ export class Membership {
       (member) => recordedIds === null || (recordedIds.includes(member.nodeId) && !this.#isReplaced(member)),
     );
     if (!candidates.every((member) => followers.get(member.nodeId)?.members === members.all)) return;
-    // Flag every member as known to all replicas. If saving the flags fails, just log a warning. After a
-    // restart, the replicas confirm the member list again, which restores the flags.
+    // A failed save is harmless. After a restart, the replicas confirm the list again, which settles it.
     members
       .settle()
       .catch((error: unknown) =>
@@ -163,10 +144,9 @@ export class Membership {
   }
 
   /**
-   * Forgets disconnected followers that will not return, so that this node stops keeping old log records for
-   * them. A follower will not return in these cases:
-   * - The follower is not a cluster member, and a node with another id has connected with its name and URL.
-   * - The follower is a cluster member, and this node is a replica. Members replicate only from the primary.
+   * Forgets disconnected followers that will not return, so that this node stops keeping the log for them:
+   * - a follower that is no member, once a node with another id has connected with its name and URL
+   * - a member, if this node is a replica, because members replicate only from the primary
    *
    * On the primary, removing members is left to `PromotionCoordinator`.
    */
@@ -184,8 +164,7 @@ export class Membership {
   }
 
   /**
-   * Logs a warning if this node is the primary and no other member follows it. It warns once after each start
-   * or promotion, and only after a grace period, because the other nodes may still be starting.
+   * Warns once after each start or promotion. It waits first, because the other nodes may still be starting.
    */
   warnIfIsolated(): void {
     const { clock, logger, isPrimary } = this.#options;

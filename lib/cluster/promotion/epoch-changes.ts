@@ -64,8 +64,8 @@ export class EpochChanges {
     role.apply('handover-begun');
     try {
       await this.#outwaitLongLeases();
-      // Wait for the write queue to drain. It cannot refill, because in the state `handing-over` new
-      // writes are held back, and expiry, eviction and the sweep of pages stop.
+      // The queue cannot refill. In the state `handing-over`, new writes are held back, and expiry, eviction
+      // and the sweep of pages stop.
       await generation.untilIdle();
       await this.#untilVisibleInStep(wal.end.lsn);
       if (this.#state !== 'handing-over') {
@@ -96,15 +96,14 @@ export class EpochChanges {
   }
 
   /**
-   * If `ack=step` is configured, waits until the replicas with read leases have applied the log through
-   * `lsn`. Call this before a handover, after which they no longer confirm this node's waiting writes.
+   * At `ack=step`, waits until the replicas in step have applied `lsn`. After a handover, they no longer
+   * confirm this node's waiting writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, generation, keepsStep } = this.#options;
     if (!keepsStep()) return;
-    // Ignore a timeout, because a slow replica must not block the handover to the new primary. The clients
-    // whose writes still wait for that replica get their response after the handover. With an arbiter, those
-    // writes must fail now: the late replica is a holder, and could take over without them.
+    // A slow replica must not block the handover. The writes that still wait for it are answered afterwards.
+    // With an arbiter, they must fail now: the late replica is a holder, and could take over without them.
     await acknowledgements
       .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
       .catch(() => {
@@ -113,10 +112,7 @@ export class EpochChanges {
       });
   }
 
-  /**
-   * Waits until the old primary's handover has arrived in this node's log. The handover is an epoch-end
-   * record that names `epochId` as the next epoch. Rejects if the signal aborts first.
-   */
+  /** Waits for the epoch-end record that names `epochId` as the next epoch. Rejects if the signal aborts. */
   async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
     const { wal } = this.#options.generation.engine!;
     while (wal.ended?.nextEpoch.id !== epochId) await wal.durable.reached(wal.end.lsn + 1, signal);
@@ -148,8 +144,7 @@ export class EpochChanges {
       );
       this.#throwIfEnding();
     } catch (error) {
-      // The new epoch is in the log, but this node could not finish becoming its primary. Shut the node down
-      // as failed. The next start completes the promotion.
+      // The epoch is in the log, so the next start completes the promotion.
       role.fail(error);
       throw new ShiplogError(
         'outcome-unknown',
@@ -179,13 +174,13 @@ export class EpochChanges {
           { cause: error },
         );
       }
-      // The new epoch has not begun, so a node that was already the primary continues in its old epoch.
+      // A node that was already the primary continues in its old epoch.
       if (this.#state === 'handing-over') this.#options.role.apply('handover-failed');
       throw error;
     }
   }
 
-  /** Appends an epoch-begin record. Resolves with the end of the log once the record is durable. */
+  /** Resolves with the end of the log once the record is durable. */
   async commitEpochBegin(
     begin: EpochBeginKind,
     epoch: EpochRef,
@@ -207,11 +202,8 @@ export class EpochChanges {
   }
 
   /**
-   * Saves to disk that this node is the primary. The epoch-begin record of `epoch` must already be durable in
-   * the log.
-   *
-   * A crash after that record is written but before this call is safe. The next start sees the unfinished
-   * promotion, and calls this method.
+   * Saves that this node is the primary. The epoch-begin record must already be durable. After a crash
+   * between the two steps, the next start calls this method.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
     const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;

@@ -35,7 +35,6 @@ export interface EpochClaimsDependencies {
 
 export interface Claim {
   readonly epoch: EpochRef;
-  /** The states of the members that have answered. */
   readonly peers: readonly PeerState[];
   readonly isSwitchover: boolean;
   /** If true, the operator has accepted any loss, and the leader record's objections don't count. */
@@ -53,7 +52,6 @@ export class EpochClaims {
     this.#dependencies = dependencies;
   }
 
-  /** Reads the arbiter, for the plan of a promotion. */
   async read(): Promise<Pick<ClaimFacts, 'reading' | 'known'>> {
     const { register } = this.#dependencies;
     return { reading: await register.read(), known: register.known };
@@ -147,9 +145,7 @@ export class EpochClaims {
     return `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
   }
 
-  /**
-   * Swaps this node in as the primary of `epoch`, on the version that was judged. Returns true if it has won.
-   */
+  /** Swaps on the version that was judged. Returns true if this node has won. */
   async #swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
     const { register, keeper } = this.#dependencies;
     const record = await register.swap(judged, epoch, replicas);

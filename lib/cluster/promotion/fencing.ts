@@ -37,16 +37,15 @@ export class Fencing {
   }
 
   /**
-   * Fences the node. By the time this method returns, the node has stopped acknowledging writes and has
-   * disconnected its followers. All code that revokes the primary's role calls this method.
+   * Stops acknowledging writes and disconnects the followers, before it returns. All code that revokes the
+   * primary's role calls this method.
    *
-   * The caller does not need to hold a lock. Do not fence a node that is stopping or has failed.
+   * The caller needs no lock. Do not fence a node that is stopping or has failed.
    */
   fence(kind: FenceKind, reason: string): void {
     const { logger, role, generation } = this.#options;
     if (role.state === 'fenced') return;
-    // If a newer primary takes over, a warning is enough, because this node will follow that primary by
-    // itself. In all other cases an operator must step in, so log an error.
+    // A superseded node recovers by itself. The other kinds need an operator.
     if (kind === 'superseded') {
       logger.warn(
         'this node is fenced: it acknowledges nothing more, ' +
@@ -61,26 +60,20 @@ export class Fencing {
       'outcome-unknown',
       'this node is not the primary any more, and does not know whether the write survives',
     );
-    // Save the fence to disk, so that the node also refuses writes after a restart, even if no peer answers
-    // then.
+    // The node must also refuse writes after a restart, even if no peer answers then.
     void this.saveFence({ kind, reason }).catch((error: unknown) => role.fail(error));
   }
 
-  /**
-   * Resolves when every write that this node has already accepted is finished. A deposed primary accepts no
-   * new writes, so its log does not grow after that.
-   */
+  /** Resolves when the accepted writes are finished. The log of a fenced node does not grow after that. */
   untilIdle(): Promise<void> {
     return this.#options.generation.untilIdle();
   }
 
-  /**
-   * Puts the node in the state `diverged`: it stops replicating, keeps its data, and waits for an operator.
-   */
+  /** Stops replicating, keeps the data, and waits for an operator. */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
     const { logger, role, upstream, upstreamAddress } = this.#options;
-    // Reword an `other-cluster` error. The upstream wrote the error's text, and calls itself "this node"
-    // there. Someone who reads the local log would take those words to mean the local node.
+    // The upstream calls itself "this node" in an `other-cluster` error, which would mislead in the local
+    // log.
     const reason =
       code === 'other-cluster'
         ? `${upstreamAddress.url} belongs to another cluster than this node's data: ` +
@@ -99,10 +92,8 @@ export class Fencing {
   }
 
   /**
-   * Saves the fence to disk, or removes it if `fence` is null.
-   *
-   * On a full disk, this logs a warning and keeps the fence in memory. Exiting would be worse: the node would
-   * restart without knowing that it is fenced.
+   * Null removes the fence. On a full disk, the fence stays in memory and a warning is logged. Exiting would
+   * be worse: the node would restart without knowing that it is fenced.
    */
   async saveFence(fence: Fence | null): Promise<void> {
     const { directory, fullDisk } = this.#options;

@@ -12,34 +12,24 @@ import { judgePeer } from './judge-peer.ts';
 import type { PeerState } from './peer-state.ts';
 
 export interface Clone {
-  /** The state of the other process with this node's id, if that process answered as the primary. */
+  /** The clone's state, if it answered as the primary. */
   readonly primary: PeerState | undefined;
-  /**
-   * True if the replicas follow the clone (the other process with this node's id) instead of this process.
-   */
+  /** True if the replicas follow the clone instead of this process. */
   readonly isFollowed: boolean;
-  /** A message for the operator, with the evidence that another process runs with this node's id. */
+  /** The evidence, for the operator. */
   readonly reason: string;
 }
 
 /**
- * A margin for choosing between two primaries, when one runs on a copy of the other's data directory. The
- * original normally stays the primary. The copy wins only if it has written far more since the logs forked:
- *
- *   operations of the copy > (2 * operations of the original) + FEW_OPERATIONS
+ * The margin by which a copy must outdo twice the original's operations since the fork, to stay the primary.
  */
 const FEW_OPERATIONS = 100;
 
-/** Returns true if the answer came from this very process. */
 export function isSameProcess(own: PeerState, answer: PeerState): boolean {
   return own.nodeId === answer.nodeId && own.startedMs === answer.startedMs && own.url === answer.url;
 }
 
-/**
- * Looks for a clone (another process with this node's id) while this node is starting.
- * @param own this node's state.
- * @returns a clone that keeps this node from taking writes, or undefined if there is none.
- */
+/** Returns a clone that keeps this starting node from taking writes, if there is one. */
 export function findClone(
   own: PeerState,
   answers: readonly PeerState[],
@@ -57,7 +47,7 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // Yield to a clone that is the primary, may be one (its state is unknown), or wins the tie-break.
+  // A clone in an unknown state may be the primary.
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {

@@ -1,10 +1,9 @@
 /**
- * Finds the point at which two nodes' logs begin to differ within one epoch. Logs can differ this way if a
- * data directory was copied, so that two primaries ran with the same node id.
+ * Finds the point at which two logs begin to differ within one epoch, as after two primaries have run on
+ * copies of one data directory.
  *
- * Comparing epochs does not reveal that point. But each log has a running checksum (`chain`), and the two
- * checksums match only up to that point. This node runs a binary search over its log. At each step, it sends
- * its checksum to the other node for comparison.
+ * Epochs do not reveal that point, but the logs' running checksums (`chain`) match only up to it. This node
+ * runs a binary search over its log, and sends each checksum to the other node for comparison.
  */
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -14,15 +13,12 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
 const ANSWER_MS_MAX = 5_000;
-/** One pass through the log collects at most this many possible fork points. This limits memory use. */
+/** Limits the memory for one pass through the log. */
 const POINTS_MAX = 4_096;
 
 /**
- * Returns the last LSN up to which this node's log equals the log of the node at `url`.
- *
- * The other node may have deleted the part of its log where the two logs begin to differ. The function then
- * assumes that the logs have nothing in common, and returns the LSN just before this node's oldest log
- * record.
+ * Returns the last LSN up to which this node's log equals that of the node at `url`. If that node has deleted
+ * the part with the fork, returns the start of this log, as if they had nothing in common.
  */
 export async function findFork(
   wal: Wal,
@@ -47,10 +43,7 @@ export async function findFork(
   return same.lsn > wal.start.lsn && (await ask(wal, same, url, env)) === 'same' ? same.lsn : wal.start.lsn;
 }
 
-/**
- * Returns the possible fork points between two LSNs. Each point is the LSN and log checksum at the end of a
- * batch of operations. If there are too many points, returns an evenly spaced sample.
- */
+/** Returns the ends of the batches between two LSNs, or an evenly spaced sample if there are too many. */
 async function pointsBetween(wal: Wal, afterLsn: number, beforeLsn: number): Promise<readonly LogPoint[]> {
   let points: LogPoint[] = [];
   let stride = 1;

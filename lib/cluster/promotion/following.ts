@@ -39,26 +39,20 @@ export class Following {
     this.#options = options;
   }
 
-  /**
-   * Makes this node a replica of the given primary, and saves that to disk. The primary must already have
-   * every operation in this node's log.
-   */
+  /** Makes this node a replica of the primary, durably. The primary must have all of this node's log. */
   async follow({ nodeId, url }: PeerState): Promise<void> {
     const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
     await upstream.stop();
     await upstreamAddress.set(url, true);
-    // Clear the flag on disk that keeps this node from serving data (the "fence"). During a snapshot
-    // download, leave it set: if the node restarted before the download ends, it would serve its outdated
-    // data.
+    // Keep the fence during a snapshot download. If the node restarted before the download ends, it would
+    // serve its outdated data.
     if (role.state !== 'bootstrapping') await directory.changeIdentity({ kind: 'fence', fence: null });
     fencing.setRejoinAllowed(false);
     // Answer the writes that this node accepted as the primary and that still wait for replicas.
     //
-    // The new primary has all these writes, so it may count as one replica that has confirmed them. That is
-    // safe only if any later failover is sure to contact this node or the new primary. Both nodes must
-    // therefore be in the member list of every replica (`isSettled`).
-    //
-    // The nodes are looked up by id, because a URL stays the same when a node loses its data.
+    // The new primary has them all, so it may count as one replica. That is safe only if both nodes are
+    // settled, so that any later failover asks one of them. They are looked up by id, because a URL stays the
+    // same when a node loses its data.
     const areBothSettled = [directory.identity.nodeId, nodeId].every((id) =>
       members.all.some((member) => member.nodeId === id && member.isSettled === true),
     );
@@ -70,8 +64,7 @@ export class Following {
     await fulfilVotes(book, generation.engine);
     if (role.state === 'bootstrapping' || isEnding(role.state)) return;
     generation.admitFollowers();
-    // Stop the replication stream again: a snapshot download may have finished during the awaits above and
-    // opened a new stream.
+    // A snapshot download may have finished during the awaits above, and opened a new stream.
     await upstream.stop();
     // The old upstream may have sent this node into a bootstrap while the stream was closing.
     if (this.#options.role.state === 'bootstrapping' || isEnding(role.state)) return;
@@ -85,8 +78,8 @@ export class Following {
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
     const { wal } = generation.engine!;
-    // Find the last LSN that this node's log shares with the clone's log. If this node has just started from
-    // a copied data directory, it has written nothing yet, so the clone shares its whole log.
+    // A node that has just started from a copied directory has written nothing, so the clone has its whole
+    // log.
     const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
@@ -104,20 +97,15 @@ export class Following {
   }
 
   /**
-   * Replaces this node's data with a snapshot from the node at `url`. Use this method when the two nodes'
-   * logs have the same epochs but different content.
-   *
-   * The method first finds the point where the logs diverge. It saves this node's later operations in a file
-   * for the operator.
+   * Replaces this node's data with a snapshot from `url`, whose log has the same epochs but different
+   * content. The operations after the fork go to a salvage file.
    */
   async replaceDamaged(url: string): Promise<void> {
     const { node, generation, replacement } = this.#options;
     await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, node.environment));
   }
 
-  /**
-   * Opens a new replication stream to the current upstream. Call this after the upstream refused a stream.
-   */
+  /** Call this after the upstream has refused a stream. */
   reconnect(): void {
     const { generation, upstream, upstreamAddress } = this.#options;
     if (generation.engine !== undefined) upstream.restart(upstreamAddress.url!, generation.engine);
@@ -130,13 +118,12 @@ export class Following {
     if (role.state === 'following' || role.state === 'handed-over') role.apply('promised');
   }
 
-  /** Undoes `pause`. Call it when the promotion that this node voted for has been abandoned. */
+  /** Undoes `pause`, after the promotion has been abandoned. */
   resume(): void {
     const { directory, role, fencing } = this.#options;
     if (role.state !== 'promised') return;
     fencing.setRejoinAllowed(false);
-    // A replica resumes replication. A primary that had already handed over its role has no node to replicate
-    // from. It goes back to waiting for its successor to take over or give up.
+    // A primary that has handed over has no upstream. It goes back to waiting for its successor.
     role.apply(directory.identity.role === 'primary' ? 'released-handed-over' : 'released');
   }
 }

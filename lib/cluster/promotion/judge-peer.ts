@@ -21,7 +21,7 @@ export type PeerVerdict =
   | { readonly kind: 'conflict'; readonly forkLsn: number }
   /** The peer is in the same epoch, and its log is longer. */
   | { readonly kind: 'ahead' }
-  /** The peer is in the same epoch as this node. Its log is as long as this node's, or shorter. */
+  /** The peer is in the same epoch, and its log is not longer. */
   | { readonly kind: 'same-epoch' }
   /** The peer's last epoch is earlier than this node's. */
   | { readonly kind: 'behind'; readonly forkLsn: number };
@@ -44,8 +44,8 @@ export function judgePeer(own: JudgedLog, peer: JudgedLog): PeerVerdict {
 }
 
 /**
- * Returns the last LSN that this node's log shares with the peer's, judging by their lists of epochs. The
- * peer's reported log end is ignored, because its log may have grown since the report.
+ * Returns the last LSN that the two logs share, judging by their epochs. The peer's reported end is ignored,
+ * because its log may have grown since.
  */
 export function sharedWith(own: JudgedLog, peer: JudgedLog): number {
   return forkPoint(own.history, own.end.lsn, peer.history, Number.MAX_SAFE_INTEGER);

@@ -1,4 +1,4 @@
-/** Gives failover a read-only view of the local node. Nothing in this file changes any state. */
+/** Gives failover a read-only view of the local node. */
 import { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { EpochEndOperation } from '../../protocol/operation.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
@@ -30,15 +30,15 @@ export interface NodeFactsOptions {
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
   readonly replacement: Pick<ReplacementApi, 'own'>;
   readonly keepsStep: () => boolean;
-  /** Returns this node's view of automatic failover, or undefined if it has no arbiter. */
+  /** Returns undefined if this node has no arbiter. */
   readonly failoverReport: () => FailoverReport | undefined;
   readonly isArchiveContested: () => boolean;
 }
 
 export class NodeFacts {
   /**
-   * The URL that this node had before its last restart, if the URL has changed. If this node runs on a copied
-   * data directory, the original node may still be running at that URL.
+   * This node's URL before its last restart, if it has changed. If the data directory is a copy, the original
+   * may still be running there.
    */
   readonly formerUrl: string | undefined;
   readonly #options: NodeFactsOptions;
@@ -102,34 +102,24 @@ export class NodeFacts {
     };
   }
 
-  /**
-   * Returns extra URLs at which to look for peers, besides the member list:
-   *
-   * - the URLs in the options `peers` and `follow`
-   * - the URL that this node had before its last restart, where a clone of it may be running
-   */
+  /** The URLs at which to look for peers, besides those of the members. */
   get peerUrls(): readonly string[] {
     const { peers, follow } = this.#options.node;
     return [...peers, ...[follow, this.formerUrl].filter((url) => url !== undefined)];
   }
 
-  /** The URLs of the nodes that have left this node's member list. */
   get formerMemberUrls(): readonly string[] {
     return this.#options.members.formerUrls;
   }
 
-  /**
-   * Returns true if this node is configured for `ack=step`. At that ack level, a write waits until every
-   * replica with a read lease has applied the write. A read lease is a time-limited right to serve up-to-date
-   * reads.
-   */
+  /** True if this node is configured for `ack=step`. */
   get keepsStep(): boolean {
     return this.#options.keepsStep();
   }
 
   // ——— the log and the table ———
 
-  /** Returns the last record of the log if that is an epoch-end record. */
+  /** The last record of the log, if that is an epoch-end record. */
   get ended(): EpochEndOperation | undefined {
     return this.#options.generation.engine?.wal.ended;
   }
@@ -139,7 +129,6 @@ export class NodeFacts {
     return this.#options.generation.engine?.wal.streamedLsn ?? 0;
   }
 
-  /** Returns the first and last epoch of this node's latest unbroken period as the primary. */
   get term(): Term {
     return termOf(this.#options.directory.identity);
   }
@@ -150,15 +139,12 @@ export class NodeFacts {
     return fence === null || fence.isForeign === true ? null : fence.reason;
   }
 
-  /**
-   * Returns true if this node's log has the same epochs as the primary's, but different content. One of the
-   * two logs must then be damaged.
-   */
+  /** True if this node's log has the same epochs as the primary's, but different content. */
   get isDamaged(): boolean {
     return this.#options.directory.identity.fence?.isDamage === true;
   }
 
-  /** Describes the damage that a check has found in this node's table, or returns null if none is known. */
+  /** Describes the damage that a check has found in this node's table, if any. */
   get tableDamage(): string | null {
     const finding = this.#options.generation.engine?.tableHealth.finding;
     return finding?.isSound === false ? finding.reason : null;
@@ -170,34 +156,25 @@ export class NodeFacts {
     return this.#options.upstreamAddress.url;
   }
 
-  /**
-   * Returns true if this replica moves to the new primary after a failover. Returns false if it stays with
-   * the replica that the operator chose as its upstream.
-   */
+  /** False if this replica stays behind the replica that the operator chose, even after a failover. */
   get followsPrimary(): boolean {
     return this.#options.directory.identity.followsPrimary;
   }
 
-  /**
-   * Returns true if this replica is meant to follow the primary directly, but the node that it follows has
-   * become a replica. This replica must then switch to the new primary.
-   */
+  /** True if this replica should follow the primary directly, but its upstream has become a replica. */
   get isLeftBehind(): boolean {
     const path = this.#options.upstream.status?.heartbeat?.path;
     return this.state === 'following' && this.followsPrimary && path !== undefined && path.length > 1;
   }
 
-  /**
-   * Returns the time since this replica last received a sign of life from the primary, directly or through
-   * another replica. Returns Infinity if there is no replication stream.
-   */
+  /** The time since the primary's last sign of life, even a relayed one. Infinity without a stream. */
   upstreamSilentMs(): number {
     return this.#options.upstream.silentMs;
   }
 
   /**
-   * Returns true if the node that this replica follows has only just gone silent: the next lease renewal from
-   * that node is overdue, but the last renewal is at most a few seconds old.
+   * True if the upstream has only just gone silent: the next renewal of the lease is overdue, but the last
+   * one is at most a few seconds old.
    */
   isUpstreamQuiet(): boolean {
     return this.#options.upstream.isQuiet;
@@ -206,8 +183,8 @@ export class NodeFacts {
   // ——— the followers ———
 
   /**
-   * Returns the ids of the replicas that the leader record may name as holders. It is null unless this
-   * node is a primary that a record binds.
+   * The ids of the replicas that may be holders. Null unless this node is a primary that a leader record
+   * binds.
    */
   get recordedIds(): readonly string[] | null {
     return this.#options.generation.downstream?.leases.recordedIds ?? null;
@@ -218,7 +195,7 @@ export class NodeFacts {
     return follower !== undefined && follower.streamId !== null;
   }
 
-  /** Returns the LSN that the follower last confirmed as durable, or null if the follower is unknown. */
+  /** The follower's durable LSN, or null if the follower is unknown. */
   confirmedLsn(nodeId: string): number | null {
     return this.#follower(nodeId)?.durableLsn ?? null;
   }

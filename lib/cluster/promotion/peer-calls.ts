@@ -29,10 +29,7 @@ export class PeerCalls {
     this.#clock = env.clock;
   }
 
-  /**
-   * Posts `content` to a peer, and returns the peer's answer.
-   * @throws TransportError if the peer is unreachable, or ShiplogError if the peer refuses.
-   */
+  /** @throws TransportError if the peer is unreachable, or ShiplogError if the peer refuses. */
   async ask(
     url: string,
     target: string,

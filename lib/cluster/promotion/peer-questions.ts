@@ -24,21 +24,18 @@ import type { Vote, VoteBook } from './vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
 /**
- * The short timeout for requests to the node that this replica follows, if that node has just gone silent.
- * The node answered quickly a moment ago, so a short wait is enough to tell whether it is still alive.
+ * The timeout for an upstream that has just gone silent. It answered quickly a moment ago, so a short wait
+ * tells whether it is alive.
  */
 const QUIET_TIMEOUT_MS = 500;
 const VOTE_TIMEOUT_MS = 8_000;
 const HANDOVER_TIMEOUT_MS = 15_000;
 /**
- * The short timeout for a URL that has already timed out during this promotion. A promotion sends several
- * rounds of requests to all nodes. With the normal timeout, one dead node would slow down every round.
+ * The timeout for a URL that has already timed out during this promotion. Otherwise one dead node would slow
+ * down each of the promotion's rounds.
  */
 const SILENT_TIMEOUT_MS = 100;
-/**
- * The number of rounds between two searches for a rival primary. In each round, about once a second, the
- * primary asks other members for their state. In a search, it also asks former members and configured peers.
- */
+/** The primary looks for a rival in one of this many polls, because a removed primary rarely comes back. */
 const RIVALS_EVERY = 10;
 
 /** A peer's state, with the URL at which the peer answered. */
@@ -50,9 +47,7 @@ export interface PeerQuestionsDependencies {
   readonly members: MemberList;
   readonly book: VoteBook;
   readonly facts: NodeFacts;
-  /**
-   * Is called with each peer's reading of the cluster's shared clock. That clock decides when keys expire.
-   */
+  /** Is called with each peer's reading of cluster time. */
   readonly onPeerTime: (timeMs: number, roundTripMs: number) => void;
   readonly policy: () => Pick<FailoverPolicy, 'notePeer'>;
 }
@@ -62,13 +57,10 @@ export class PeerQuestions {
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #calls: PeerCalls;
-  /** Is called when another process answers a state request and claims to have this node's id. */
+  /** Is called when another process answers with this node's id. */
   onOwnId: (answer: PeerState) => void = () => {};
   #roundsAsPrimary = 0;
-  /**
-   * The URLs that have timed out during the current promotion of this node. It is undefined outside a
-   * promotion.
-   */
+  /** The URLs that have timed out during this node's promotion. Undefined outside a promotion. */
   #silentUrls: Set<string> | undefined;
   readonly #refusingUrls = new Set<string>();
 
@@ -82,8 +74,7 @@ export class PeerQuestions {
   // ——— finding the primary ———
 
   /**
-   * Asks the members for their states, and returns the answers. If no member is the primary, this method also
-   * tries all other known URLs.
+   * Asks the members for their states. If none is the primary, it also tries all other known URLs.
    * @param reported the states that peers have sent to this node since the previous call.
    * @param enough ends the wait for further answers when it resolves.
    */
@@ -109,9 +100,8 @@ export class PeerQuestions {
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
     ]);
-    // If the primary is still not found, also ask the members listed in the latest answers. This helps a node
-    // that knows few others. For example, the node may know only a former primary, whose member list includes
-    // the current primary.
+    // The latest answers may name more members. For example, this node may know only a former primary, whose
+    // list includes the current one.
     if (!hasPrimary()) await ask(this.#furtherUrls([...asked.values()]));
     return asked;
   }
@@ -121,10 +111,7 @@ export class PeerQuestions {
     return (this.#urlsToAsk() ?? []).length === 0;
   }
 
-  /**
-   * Returns the URLs at which to ask peers for their state, before any fallback URLs are tried. Returns
-   * undefined if this node has no need to ask, for example if it is a replica whose replication is healthy.
-   */
+  /** Returns the URLs to ask first, or undefined if there is no need to ask, as on a healthy replica. */
   #urlsToAsk(): readonly string[] | undefined {
     const { members } = this.#dependencies;
     const { state, nodeId, upstreamUrl } = this.#facts;
@@ -159,14 +146,7 @@ export class PeerQuestions {
     ];
   }
 
-  /**
-   * Returns more URLs at which to look for the primary. If this node has been away for long, its own member
-   * list may not include the primary. The URLs come from:
-   *
-   * - the peers' member lists
-   * - this node's former members
-   * - the configured peers
-   */
+  /** Returns more URLs to try. After a long absence, this node's member list may lack the primary. */
   #furtherUrls(peers: readonly PeerState[]): readonly string[] {
     const { clusterId } = this.#facts.peerState();
     const named = peers.flatMap((peer) =>
@@ -176,11 +156,8 @@ export class PeerQuestions {
   }
 
   /**
-   * Returns other URLs to try for a candidate that did not answer. A candidate is a node that this node has
-   * voted to promote. The URLs come from the candidate's own last report and from the peers' member lists.
-   *
-   * The candidate must be found even if it has moved. Voting pauses this node's replication, and only the
-   * candidate can say that its promotion was abandoned.
+   * Returns other URLs for the targets of this node's votes that did not answer. A target must be found even
+   * if it has moved: a vote pauses replication, and only the target can say that it has given up.
    */
   #movedTargetUrls(
     asked: ReadonlyMap<string, PeerState>,
@@ -193,12 +170,7 @@ export class PeerQuestions {
     return named.filter(({ nodeId }) => silent.has(nodeId)).map(({ url }) => url);
   }
 
-  /**
-   * Returns the URLs of former members and configured peers, where a removed primary might reappear.
-   *
-   * A removed primary rarely comes back. So only one call in `RIVALS_EVERY` returns the URLs, and the other
-   * calls return an empty list.
-   */
+  /** Returns the URLs at which a removed primary might reappear, in one call of `RIVALS_EVERY`. */
   #rivalUrls(): readonly string[] {
     const { members } = this.#dependencies;
     const { peerUrls } = this.#facts;
@@ -210,17 +182,14 @@ export class PeerQuestions {
 
   /**
    * Asks the other nodes for their states, before a restarted primary accepts writes. An unreachable node
-   * causes only a short delay.
-   *
-   * A peer's member list may show this node's id at a different URL. That URL is asked too, because a second
-   * process with the same id may be running there.
+   * causes only a short delay. If a peer lists this node's id at another URL, that is asked too, because a
+   * clone may be running there.
    */
   async askOthers(): Promise<readonly PeerState[]> {
     const { members } = this.#dependencies;
     const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
-    // Ask former members only if this node is the cluster's sole member. Former members are usually dead, and
-    // waiting for them would delay every start.
+    // Former members are usually dead, and waiting for them would delay every start.
     const urls = [...memberUrls, ...peerUrls, ...(memberUrls.length === 0 ? members.formerUrls : [])];
     const others = await this.#othersAt(urls);
     const known = others.flatMap((peer) =>
@@ -236,10 +205,6 @@ export class PeerQuestions {
 
   // ——— the requests ———
 
-  /**
-   * Starts to remember the URLs that time out, so that the promotion's later requests to them get a short
-   * timeout.
-   */
   beginPromotion(): void {
     this.#silentUrls = new Set();
   }
@@ -273,8 +238,8 @@ export class PeerQuestions {
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
-      // A request meant for another node came back to this node. The two machines may have swapped addresses.
-      // So look for the other node at the URLs that are supposed to be this node's.
+      // A request for another node came back to this one. The two machines may have swapped addresses, so
+      // look for the other node at this node's URLs.
       const ownUrls = [
         own.url,
         ...members.all.flatMap((member) => (member.nodeId === nodeId ? [member.url] : [])),
@@ -320,8 +285,7 @@ export class PeerQuestions {
     try {
       return await this.#calls.ask(url, target, content, timeoutMs);
     } catch (error) {
-      // If the request timed out, remember the URL, so that later requests to it get a shorter timeout. Other
-      // failures, such as a refused connection, are immediate and do not delay the promotion.
+      // Only timeouts delay the promotion. Other failures, such as a refused connection, are immediate.
       if (clock.monotonicMs() - askedMs >= timeoutMs) silent?.add(url);
       throw error;
     }
@@ -359,7 +323,7 @@ export class PeerQuestions {
   }
 
   /**
-   * Asks a member for its vote, and returns the member's state after the vote.
+   * Returns the member's state after its vote.
    * @throws ShiplogError or TransportError if the member refused, or if the outcome is unknown.
    */
   async askVote(member: Member, vote: Vote, isForced: boolean): Promise<PeerState> {
@@ -376,8 +340,7 @@ export class PeerQuestions {
       { epoch, nodeId: this.#facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
-      // Ignore the error. The member regularly asks this node for its state, so the member will see that the
-      // promotion is over and will release its vote.
+      // The member polls this node, so it will see that the promotion is over and release its vote.
     });
   }
 

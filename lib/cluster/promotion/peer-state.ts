@@ -1,4 +1,4 @@
-/** Defines the state that nodes report to each other. Every change of role is decided from these states. */
+/** The state that nodes report to each other. Every change of role is decided from these states. */
 import * as v from 'valibot';
 import { ShiplogError } from '../../base/errors.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
@@ -17,7 +17,7 @@ export interface PeerState {
    * it may be taking writes. Its history and votes still count, because they may reveal a later epoch.
    */
   readonly state: RoleState | 'unknown';
-  /** The id of the peer's cluster, or null if the peer has not joined one yet. */
+  /** Null if the peer has not joined a cluster yet. */
   readonly clusterId: string | null;
   /** The peer's epoch history up to `end`. */
   readonly history: EpochHistory;
@@ -32,42 +32,35 @@ export interface PeerState {
   /** The peer's votes for promotions that have neither succeeded nor been withdrawn. */
   readonly promises: readonly Vote[];
   /**
-   * The highest epoch number that the peer has ever voted for, including votes for itself. A number that is
-   * too low reveals that the peer's disk was reset to an older state.
-   *
-   * Release 0.4 does not report this number. It is then Infinity, so that no reset is suspected.
+   * The highest epoch number that the peer has ever voted for, even for itself. A number that is too low
+   * reveals a disk that was rolled back. Release 0.4 does not report it, and Infinity then raises no
+   * suspicion.
    */
   readonly promisedMax: number;
   /** The last log position that the primary announced to the peer. The peer's own log may end before it. */
   readonly heard: AnnouncedPosition | null;
   readonly members: readonly Member[];
   /**
-   * The wall-clock time at which the peer's process started. It distinguishes two processes with the same
-   * node id. Releases before 0.6 do not report it.
+   * The wall-clock time at which the peer's process started, which tells clones apart. Releases before 0.6 do
+   * not report it.
    */
   readonly startedMs?: number;
   /**
-   * The wall-clock time at which the peer took over a copied data directory. It is absent if the directory is
-   * not a copy, or if the peer took it over as a replica.
-   *
-   * A copy has the same node id as the original. This time helps to decide which of the two stays the
-   * primary.
+   * The wall-clock time at which the peer took over a copied data directory as the primary, if it did. It
+   * helps to decide which of two clones stays the primary.
    */
   readonly copiedMs?: number;
   /**
-   * The time on the cluster's shared clock, which decides when keys expire. It is absent if no key has an
-   * expiry, or if the peer does not know the cluster's time.
+   * Cluster time. It is absent if the peer does not know it, or its table's write level rules out deadlines.
    */
   readonly timeMs?: number;
-  /** The peer's view of automatic failover. It is absent if the peer has no arbiter. */
+  /** Absent if the peer has no arbiter. */
   readonly failover?: FailoverReport;
 }
 
 const INTEGER = v.pipe(v.number(), v.safeInteger());
 const NODE_URL = v.pipe(v.string(), v.regex(MEMBER_URL));
-/** The schema of a boolean field in a peer's state. A missing or invalid value is read as false. */
 const FLAG = v.fallback(v.boolean(), false);
-/** The schema of an optional number in a peer's state. An invalid value is read as absent. */
 const OPTIONAL_NUMBER = v.fallback(v.optional(WHOLE_NUMBER), undefined);
 
 const PEER_VOTE = v.object({ ...VOTE.entries, targetUrl: NODE_URL });
@@ -102,7 +95,7 @@ const PEER_STATE = v.object({
   failover: v.fallback(v.optional(FAILOVER_REPORT), undefined),
 });
 
-/** Maps each field of a peer's state to its description in error messages. */
+/** The words for each field in error messages. */
 const FIELD_WORDS = new Map<unknown, string>([
   ['clusterId', 'its cluster'],
   ['members', 'its members'],
@@ -112,11 +105,10 @@ const FIELD_WORDS = new Map<unknown, string>([
 ]);
 
 /**
- * Returns true if the node `target` has no record of its own attempt to become the primary of `epoch`.
+ * Returns true if `target` has no record of its own attempt to open `epoch`.
  *
- * A node saves each attempt before it asks for votes. So a missing record means that its disk was reset to an
- * older state. Before the reset, it may have become the primary and acknowledged writes that other nodes
- * still hold.
+ * A node saves each attempt before it asks for votes, so its disk must have been rolled back. Before that, it
+ * may have become the primary and acknowledged writes that other nodes still have.
  */
 export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
   return target.promisedMax < epoch.number && target.history.find(epoch.id) === undefined;
@@ -133,16 +125,12 @@ export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerSta
   );
 }
 
-/** Compares the latest log position that each node knows of. Returns true if `first` knows the older one. */
 export function knowsOlderPosition(first: PeerState, second: PeerState): boolean {
   const [one, other] = [latestKnownPosition(first), latestKnownPosition(second)];
   return one.number === other.number ? one.lsn < other.lsn : one.number < other.number;
 }
 
-/**
- * Returns the later of the end of the node's log and the primary's last announced position (`heard`). A node
- * stops saving `heard` once its log has caught up.
- */
+/** `heard` alone is not enough, because a node stops saving it once its log has caught up. */
 function latestKnownPosition({ history, end, heard }: PeerState): {
   readonly number: number;
   readonly lsn: number;
@@ -159,10 +147,7 @@ export function encodePeerState(state: PeerState): Record<string, unknown> {
   return { ...state, history: state.history.toJSON() };
 }
 
-/**
- * Validates a peer's state.
- * @throws ShiplogError `peer-protocol` if the value is not a valid state.
- */
+/** @throws ShiplogError `peer-protocol` if the value is not a valid state. */
 export function parsePeerState(value: unknown): PeerState {
   const result = v.safeParse(PEER_STATE, value, { abortEarly: true });
   if (!result.success) {
@@ -191,8 +176,7 @@ function parseHistory(value: unknown): EpochHistory {
 }
 
 /**
- * Validates a vote from a peer. Unknown fields are dropped, because the vote is saved and sent to other
- * nodes.
+ * Drops unknown fields, because the vote is saved and sent to other nodes.
  * @throws ShiplogError `peer-protocol` if the value is not a valid vote.
  */
 export function parseVote(value: unknown): Vote {

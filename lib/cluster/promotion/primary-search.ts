@@ -1,9 +1,6 @@
 /**
- * Acts on a poll of the peers, on a node other than the primary. As `following-plan` decides, the node can:
- *
- * - follow a primary
- * - rejoin the cluster, after saving to a file any operations that the primary lacks
- * - stop as diverged, and wait for an operator
+ * Acts on a poll of the peers, on a node other than the primary. As `following-plan` decides, the node
+ * follows a primary, rejoins after writing a salvage file, or stops as diverged.
  *
  * This module also resolves the votes that interrupted promotions have left open.
  */
@@ -35,7 +32,7 @@ export interface PrimarySearchDependencies {
   readonly following: Following;
   readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
   readonly policy: () => Pick<FailoverPolicy, 'claims'>;
-  /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
+  /** Fences this node, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
   readonly succeed: (candidacy: Candidacy) => Promise<SuccessionOutcome>;
 }
@@ -67,18 +64,15 @@ export class PrimarySearch {
     );
   }
 
-  /**
-   * Explains why this node has no URL that leads to the primary. It is undefined if there is no such problem.
-   */
+  /** Explains why this node has no URL that leads to the primary, if that is so. */
   get failureReason(): string | undefined {
     return this.#addressFailure.reason;
   }
 
   /**
-   * Decides what this node does after polling its peers. The caller holds the lock for role changes.
-   * @param peers all peer states received since the previous poll, including those that were sent unasked.
+   * The caller holds the lock for role changes.
+   * @param peers all states received since the previous poll, including those that were sent unasked.
    * @param asked only the states that answer this poll, and so are known to be fresh.
-   * @param before the promotions that were pending when the poll began.
    */
   async run(
     peers: readonly PeerState[],
@@ -117,8 +111,8 @@ export class PrimarySearch {
     }
     const primary = choosePrimary(this.#facts.peerState(), peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // No primary was found, so release the votes for abandoned promotions. Do so even while replicating,
-    // because a vote for a later epoch could keep this node from following the real primary.
+    // Release abandoned votes even while replicating, because a vote for a later epoch could keep this node
+    // from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) {
@@ -127,19 +121,13 @@ export class PrimarySearch {
   }
 
   /**
-   * Completes or cancels this node's own promotion, if an error or a crash interrupted it. The nodes that
-   * voted for the promotion wait until it has an outcome.
-   *
-   * The promotion is completed if the old primary has already handed over to this node, and no peer has
-   * opened a later epoch. Otherwise it is cancelled.
-   *
-   * The promotion cannot still be running, because the caller holds the lock for role changes.
+   * Completes or cancels this node's own promotion, if an error or a crash interrupted it. Its voters wait
+   * for the outcome. It cannot still be running, because the caller holds the lock for role changes.
    */
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
     const { own: vote } = this.#book;
     const { state, ended } = this.#facts;
-    // Skip a vote that this node cast after it began to ask its peers. Their answers may be older than the
-    // vote, so they can't show how the promotion went. The next search handles that vote.
+    // The peers' answers may be older than a vote cast during the poll. The next search handles that vote.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
     if (
@@ -266,16 +254,15 @@ export class PrimarySearch {
   }
 
   /**
-   * Returns true if it is certain that the node `target` never became the primary of `epoch`. The caller must
-   * first check that `target` has stopped trying to become the primary.
+   * Returns true if `target` certainly never opened `epoch`. The caller must first check that it has stopped
+   * trying.
    *
-   * Normally it is enough that the log of `target` lacks the epoch. But `target` may have forgotten the epoch
-   * if its disk was reset to an older state. In that case, every member's log must lack the epoch.
+   * Normally it is enough that the target's log lacks the epoch. If its disk was rolled back, every member's
+   * log must lack it.
    */
   #isGivenUp(epoch: EpochRef, target: PeerState, asked: ReadonlyMap<string, PeerState>): boolean {
     const knowsNothing = (peer: PeerState | undefined): boolean => {
-      // A peer that is still starting may not have read its log yet, so its list of epochs proves nothing.
-      // The same caution applies to a peer whose state this release does not recognize.
+      // A peer that is starting, or in an unknown state, may not have read its log yet.
       if (peer === undefined || peer.state === 'starting' || peer.state === 'unknown') return false;
       return peer.history.find(epoch.id) === undefined;
     };
@@ -289,8 +276,8 @@ export class PrimarySearch {
   }
 
   /**
-   * Makes this node the primary again if its planned handover to another node has failed. This requires
-   * proof that the other node has given up. This node has already ended its epoch, so it opens a new epoch.
+   * Makes this node the primary again once the target of its handover has provably given up. This node has
+   * ended its epoch, so it opens a new one.
    */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
     const { ended } = this.#facts;
@@ -303,11 +290,9 @@ export class PrimarySearch {
     ) {
       return;
     }
-    // Reuse the epoch number that this node assigned to the handover's target. Never take a higher number.
-    //
-    // A failover may have happened meanwhile without this node's knowledge. The failover's epoch must win
-    // over the epoch opened here, so it must have the higher number. That is guaranteed: the failover needed
-    // the target's vote, and the target votes only for numbers above its assigned number.
+    // Reuse the epoch number of the handover, and never take a higher one. A failover may have happened
+    // without this node's knowledge, and its epoch must win. It does, because it needed the target's vote,
+    // and the target votes only for numbers above that of the handover.
     //
     // With an arbiter, the leader record decides between epochs instead, and the number must be higher than
     // its own.

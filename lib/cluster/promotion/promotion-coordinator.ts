@@ -3,8 +3,8 @@
  *
  * About once a second, the control loop has this node poll members for their states.
  *
- * - A primary polls the members that do not stream from it. It is fenced (stops acknowledging writes) as soon
- *   as a peer's epoch history shows that it must not be the primary. See `judgePeer`.
+ * - A primary polls the members that do not stream from it. It is fenced as soon as a peer's epoch history
+ *   shows that it must not be the primary. See `judgePeer`.
  * - Any other node polls all members if it has no live replication stream. `PrimarySearch` acts on the
  *   answers.
  *
@@ -37,16 +37,13 @@ import { type Candidacy, type SuccessionOutcome, succeed } from './succession.ts
 import type { Vote, VoteBook } from './vote-book.ts';
 import type { ReplacementApi } from './replacement-api.ts';
 
-/**
- * How often a former primary polls its peers after it has handed over. The interval is short because clients'
- * writes wait until the node knows who the new primary is.
- */
+/** A primary that has handed over polls often, because clients' writes wait until it knows its successor. */
 const HANDED_OVER_INTERVAL_MS = 200;
-/** How long `askBriefly` waits for the members' answers. Clients' writes wait too, so keep this short. */
+/** Clients' writes wait for `askBriefly`, so keep this short. */
 const BRIEFLY_MS = 300;
 /**
- * The maximum number of peer states that this node remembers between two polls. Evicting a member's state
- * does no harm, because this node still polls that member.
+ * The most states that this node remembers between two polls. A peer can invent any number of node ids.
+ * Evicting a member's state does no harm, because this node still polls that member.
  */
 const REPORTED_MAX = 32;
 
@@ -57,7 +54,7 @@ export interface PromotionCoordinatorDependencies extends PeerQuestionsDependenc
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
   readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
   readonly policy: () => Pick<FailoverPolicy, 'claims' | 'notePeer'>;
-  /** Removes a node from the member list. Call it for a node that will never return. */
+  /** Removes a node that will never return from the member list. */
   readonly dropMember: (nodeId: string) => Promise<void>;
 }
 
@@ -76,13 +73,10 @@ export class PromotionCoordinator {
   readonly #search: PrimarySearch;
   readonly #service: PromotionRequests;
   readonly #replaced: ReplacedMembers;
-  /** Makes the current poll stop waiting for slow peers, and continue with the answers that it has. */
+  /** Makes the current poll continue with the answers that it has. */
   #stopAsking = (): void => {};
   readonly #roundFailure: LogOnce;
-  /**
-   * Another primary with the same id as this node. The ids match because one data directory is a copy of the
-   * other. This node may have to step down.
-   */
+  /** Another primary with this node's id. This node may have to step down. */
   #clone: PeerState | undefined;
 
   constructor(dependencies: PromotionCoordinatorDependencies) {
@@ -112,10 +106,7 @@ export class PromotionCoordinator {
     return this.#book;
   }
 
-  /**
-   * Returns why the last attempt to change role or to reach the primary failed. It is undefined after a
-   * success.
-   */
+  /** Why the last attempt to change role or to reach the primary failed, if it did. */
   get failureReason(): string | undefined {
     return this.#roundFailure.reason ?? this.#search.failureReason;
   }
@@ -125,10 +116,7 @@ export class PromotionCoordinator {
     return this.#service.serve(path, request);
   }
 
-  /**
-   * Durably withdraws this node's vote for a promotion. Replication is paused by a vote, and resumes when no
-   * vote is left.
-   */
+  /** Withdraws a vote durably. If no vote remains, this node resumes replication. */
   giveUp(vote: Vote): Promise<void> {
     return this.#search.giveUp(vote);
   }
@@ -140,7 +128,7 @@ export class PromotionCoordinator {
 
   // ——— polling the members ———
 
-  /** Asks for a poll now, or right after the running one. Call it when the cluster may have changed. */
+  /** Asks for a poll now, or right after the running one. */
   wake(): void {
     this.news.fire();
   }
@@ -221,11 +209,10 @@ export class PromotionCoordinator {
     for (const peer of peers) {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
-      // If the member still streams from this node, it has not moved. The other URL then belongs to a
-      // second process, which runs on a copy of the member's data directory.
+      // A member that still streams from this node has not moved. The other URL belongs to a clone.
       if (this.#facts.isStreamingTo(peer.nodeId)) continue;
       await members.add(peer).catch((error: unknown) => {
-        // Ignore a full disk. The member's new URL stays in memory, and is saved once there is free space.
+        // On a full disk, the new URL stays in memory, and is saved once there is space.
         if (!isDiskFull(error)) throw error;
       });
     }
@@ -242,9 +229,8 @@ export class PromotionCoordinator {
   }
 
   /**
-   * Sends this node's state to all members and configured peers. If this node is the primary, it fences
-   * itself when an answer shows that it has to give up that role.
-   * @param enough when this promise resolves, the call stops waiting for the remaining answers.
+   * Sends this node's state to all members and configured peers. Their answers may fence a primary.
+   * @param enough ends the wait for further answers when it resolves.
    */
   async announce(enough?: Promise<void>): Promise<void> {
     const { members } = this.#dependencies;
@@ -267,11 +253,11 @@ export class PromotionCoordinator {
   }
 
   /**
-   * Returns the nodes that have recently contacted this node, but are not in its member list. They may have
-   * joined the cluster while this node was down or cut off, so a promotion must ask them too.
+   * The nodes that have recently contacted this node, but are not in its member list. They may have joined
+   * while this node was down or cut off, so a promotion must ask them too.
    *
-   * A peer is left out if the latest log position that it knows of is older than the one this node knows of.
-   * Such a peer may have been removed from the cluster without knowing it.
+   * A peer that knows only an older position than this node is left out. It may have been removed from the
+   * cluster without knowing it.
    */
   get strangers(): readonly PeerState[] {
     const sinceMs = this.#dependencies.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
@@ -292,18 +278,16 @@ export class PromotionCoordinator {
       this.#dependencies.policy().notePeer(peer);
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
-      // Poll at once, but only if the sender is a primary. Each poll sends this node's state to its peers. If
-      // every received state triggered a poll, two nodes would poll each other without end.
+      // Only a primary's state triggers a poll. A poll sends this node's state, so two nodes would otherwise
+      // poll each other without end.
       if (this.#endsPoll(peer)) this.#stopAsking();
       if (peer.state === 'primary') this.wake();
     }
   }
 
   /**
-   * Fences this node if a peer's state shows that this node must not be the primary.
-   *
-   * It does not wait for a running role change to finish. From the moment such a state arrives, this node
-   * must not acknowledge another write.
+   * Does not wait for a running role change. From the moment that a rival's state arrives, this node must not
+   * acknowledge another write.
    */
   #judgeAsPrimary(peers: readonly PeerState[]): void {
     for (const peer of peers) {
@@ -341,13 +325,8 @@ export class PromotionCoordinator {
   }
 
   /**
-   * Fences this node if the peer's epoch history shows one of these:
-   *
-   * - Another primary has replaced this node.
-   * - The two nodes are in different epochs with the same number.
-   * - This node has lost data.
-   *
-   * Call this on the primary, or on a node that is about to become the primary.
+   * Fences this node if the peer shows that it was replaced, has a conflicting epoch, or has lost data. Call
+   * this on the primary, or on a node that is about to become the primary.
    * @returns true if this node was fenced.
    */
   judgeRival(peer: PeerState): boolean {
@@ -412,10 +391,7 @@ export class PromotionCoordinator {
     return this.#lock.run(change, work);
   }
 
-  /**
-   * Runs `work` under the lock for role changes. If the periodic search for the primary holds that lock, this
-   * waits a few seconds for it instead of failing at once.
-   */
+  /** Like `exclusively`, but first waits a few seconds for a search for the primary to end. */
   exclusivelySoon<Value>(change: RoleChange, work: () => Promise<Value>): Promise<Value> {
     return this.#lock.runAfterSearch(change, work);
   }
@@ -428,10 +404,7 @@ export class PromotionCoordinator {
   }
 }
 
-/**
- * Inserts an entry as the newest, and evicts the oldest if the map is full. The map needs a bound because a
- * peer can invent any number of node ids.
- */
+/** Inserts an entry as the newest, and evicts the oldest if the map is full. */
 function setLast<Value>(map: Map<string, Value>, nodeId: string, value: Value): void {
   map.delete(nodeId);
   map.set(nodeId, value);

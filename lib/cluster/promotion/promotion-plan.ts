@@ -1,6 +1,6 @@
 /**
- * Decides whether a node (the target) may become the primary. The input is the state that each member
- * reports. All functions are pure.
+ * Decides from the members' states whether a node (the target) may become the primary. All functions are
+ * pure.
  *
  * A failover is checked twice: once to make the plan, and again after the members have voted. Only the second
  * check is binding, because members keep confirming writes until they vote.
@@ -26,60 +26,54 @@ import type {
 export interface PromotionFacts {
   readonly own: PeerState;
   readonly members: readonly Member[];
-  /** The states of the other members, by node id. A member that did not answer has no entry. */
+  /** The states of the other members that answered, by node id. */
   readonly answers: ReadonlyMap<string, PeerState>;
   /** The nodes that answered but have no data yet. */
   readonly newcomers: readonly PeerState[];
   /** The id of the primary of the latest epoch that this node knows. */
   readonly primaryNodeId: string | null;
   /**
-   * Why this node is `fenced` (deposed as the primary) or `diverged`. Null in any other state. A reason here
-   * proves that some other node has a conflicting log, even if that node cannot be reached now.
+   * Why this node is `fenced` or `diverged`. A reason proves that some other node has a conflicting log, even
+   * if that node cannot be reached now.
    */
   readonly fenceReason: string | null;
   /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
   readonly refutation?: string | undefined;
   /** True if this node is about to exit, though its state may not be `stopping` yet. */
   readonly isToldToStop?: boolean | undefined;
-  /** A description of the damage in this node's table, if there is any. */
   readonly tableDamage?: string | null;
-  /** True if the node is configured for `ack=step`: writes wait for the replicas that hold a read lease. */
+  /** True if the node is configured for `ack=step`. */
   readonly keepsStep: boolean;
   /** True if this primary can't archive in its epoch, because another primary has used the archive. */
   readonly isArchiveContested?: boolean;
-  /** What the arbiter holds. This is undefined if the node has no arbiter. */
+  /** Undefined if the node has no arbiter. */
   readonly arbiter?: Pick<ClaimFacts, 'reading' | 'known'> | undefined;
   readonly options: PromoteOptions;
   /**
-   * True if `answers` are the members' replies to the vote request. A member stops replicating when it votes.
-   * So the failover does not have to wait for the members' streams from the old primary to end.
+   * True if `answers` are the members' votes. Voters stop replicating, so the failover need not wait for
+   * their streams to end.
    */
   readonly haveVoted: boolean;
 }
 
-/** The plan of a promotion, with the facts that the node being promoted needs to execute it. */
 export interface JudgedPromotion {
   readonly plan: PromotionPlan;
   readonly kind: PromotionKind;
   /** The running primary that would hand over in a switchover. */
   readonly primary: PeerState | undefined;
   /**
-   * The highest LSN that any node has stored, or has seen in the primary's heartbeats. Only LSNs in the
-   * current epoch of the node being promoted count. If that node's log ends earlier, promoting it loses
-   * operations.
+   * The highest LSN of the target's epoch that any node has stored, or has seen in a heartbeat. If the
+   * target's log ends earlier, promoting it loses operations.
    */
   readonly announcedLsn: number;
   /**
-   * True if the only obstacle to the failover is that another replica still reports a live stream from the
-   * primary. Waiting may help: if the primary is dead, that stream times out within seconds.
+   * True if the only obstacle is a replica that still streams from the primary. If the primary is dead, that
+   * stream times out within seconds.
    */
   readonly waitsForSilence: boolean;
 }
 
-/**
- * A switchover is refused if the replica to be promoted lags by more than this many operations. Writes are
- * paused while it catches up, so the limit keeps that pause short.
- */
+/** The most operations by which the target may lag. Writes are paused while it catches up. */
 export const SWITCHOVER_BEHIND_MAX = 10_000;
 
 export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
@@ -107,11 +101,11 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       refusal = refuse('promotion-under-way', `${own.name} is handing over to another node at this moment`);
       break;
     case 'primary':
-      // Promoting the current primary normally does nothing. But a replica may be stuck: it paused
-      // replication when it voted for another node, and that node has died. A vote ends when the voter
-      // reaches a later epoch. So the primary opens a new epoch by running a failover to itself.
-      // With `--force`, a primary also frees itself from holders that it can't remove from the arbiter's
-      // leader record, or takes the archive over from another primary.
+      // Promoting the primary normally does nothing. But a replica may have voted for a node that has died.
+      // Only a later epoch ends that vote, so the primary opens one by a failover to itself.
+      //
+      // With `--force`, a primary also frees itself from holders that it can't remove from the leader record,
+      // or takes the archive over from another primary.
       kind = hasLaterVote(facts) || (facts.options.force && isStuck(facts)) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -262,10 +256,7 @@ function recordObjection({ own, answers, arbiter }: PromotionFacts, isSwitchover
   return plan.kind === 'objection' ? plan.reason : null;
 }
 
-/**
- * Returns a vote by `own` that keeps `own` from following the given primary, if there is such a vote. A node
- * that has voted for a failover must not replicate from the old primary as long as the vote stands.
- */
+/** Returns a vote for a failover that keeps `own` from following this primary, if there is one. */
 function voteAgainst(own: PeerState, { history }: PeerState): Vote | undefined {
   const { id, number } = history.current!;
   return own.promises.find(
@@ -305,9 +296,8 @@ function judgeFailover(
   }
   const uncounted = whyUncounted(facts);
   if (uncounted !== null) return unlessForced(uncounted);
-  // If some replica still receives the log from the primary, the failover needs `--force`. The lost
-  // operations can still be counted, because that replica stops replicating when it votes, and then reports
-  // where its log ends.
+  // This needs `--force`, but the loss can be counted: the replica stops replicating when it votes, and then
+  // reports where its log ends.
   const streaming = stillStreaming(facts);
   if (streaming !== undefined) {
     return unlessForced(
@@ -344,9 +334,8 @@ function judgeFailover(
 }
 
 /**
- * Returns a replica that blocks the failover because it still receives the log from the old primary. The
- * caller can wait for that replica's stream to time out. Returns undefined if waiting would not help, for
- * example because another node has a longer log.
+ * Returns a replica that blocks the failover by still streaming from the old primary. Returns undefined if
+ * waiting for that stream's timeout would not help, as when another node has a longer log.
  */
 function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   if (facts.haveVoted || furthest(facts) !== undefined || whyUncounted(facts) !== null) return undefined;
@@ -355,10 +344,7 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
   return [...facts.answers.values()].find((peer) => mayConfirm(peer) && !isOwnFollower(facts, peer));
 }
 
-/**
- * Returns the reason why a failover could lose an unknown number of operations. For example, an unreachable
- * replica may hold any number of them. Returns null if the loss can be counted.
- */
+/** Returns why a failover could lose an unknown number of operations, or null if the loss can be counted. */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason, arbiter } = facts;
   const objection = recordObjection(facts, false);
@@ -378,11 +364,10 @@ function whyUncounted(facts: PromotionFacts): string | null {
     );
   }
   if (fenceReason !== null) return `${own.name} is ${own.state}: ${fenceReason}`;
-  // A failover normally needs no answer from the old primary, because every write that a replica confirmed is
-  // on that replica's disk. A disk that was reset to an older state may have lost such writes. So if a reset
-  // is suspected, the old primary must answer too.
+  // A failover normally needs no answer from the old primary, because a replica has every write that it
+  // confirmed. If a disk may have been rolled back, the old primary must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
-  // A member that the leader record does not name has no acknowledged write that the holders lack.
+  // A member that is no holder has no acknowledged write that the holders lack.
   const holders = arbiter?.reading.kind === 'current' ? arbiter.reading.record.holders : undefined;
   const unreachableMembers = members.filter(
     (member) =>
@@ -391,16 +376,14 @@ function whyUncounted(facts: PromotionFacts): string | null {
       !answers.has(member.nodeId) &&
       !(isSure && member.nodeId === primaryNodeId),
   );
-  // A node that lost its data comes back with a new id. Its old id stays in the member list and never
-  // answers. If that node is being promoted and is the only replica, do not wait for the old id. The node's
-  // new data must have come from the primary, so it includes everything that the node had before.
+  // A wiped node's old id never answers. If that node is the target and the only replica, do not wait for it.
+  // The node's new data came from the primary, so it includes everything that the node had before.
   const silent =
     answers.size === 0 && unreachableMembers.every((member) => isFormerSelf(facts, member))
       ? []
       : unreachableMembers;
-  // When the current primary promotes itself, it may ignore one silent node that has been removed from the
-  // cluster. Replicas that voted for the removed node have paused replication. The primary must be able to
-  // open a later epoch, because that ends their votes.
+  // A primary that promotes itself may ignore one silent node that has been removed from the cluster.
+  // Replicas that voted for that node have paused replication, and only a later epoch ends their votes.
   const isForgotten =
     isSure &&
     own.state === 'primary' &&
@@ -432,10 +415,7 @@ function whyUncounted(facts: PromotionFacts): string | null {
   return null;
 }
 
-/**
- * Returns true if `node` looks like the member `former` after a wipe: it has the same name and URL, but
- * another id.
- */
+/** Returns true if `node` looks like the member `former` after a wipe. */
 function isInPlaceOf(node: PeerState, former: Member): boolean {
   return node.nodeId !== former.nodeId && node.name === former.name && node.url === former.url;
 }
@@ -461,15 +441,12 @@ function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   return primaryNodeId !== null && isMember(primaryNodeId) && isMember(own.nodeId);
 }
 
-/**
- * Returns true if the node being promoted is already the primary, and `peer` is one of its replicas. Such a
- * replica does not block the failover, even if it still receives the log.
- */
+/** A primary's own replicas do not block its failover to itself, although they still stream. */
 function isOwnFollower({ own }: PromotionFacts, peer: PeerState): boolean {
   return own.state === 'primary' && peer.heard?.primaryNodeId === own.nodeId;
 }
 
-/** Returns the peer whose log is furthest ahead of the node being promoted, or undefined if none is ahead. */
+/** Returns the peer that is furthest ahead of the target, if any is ahead. */
 function furthest({ own, answers }: PromotionFacts): PeerState | undefined {
   let found: PeerState | undefined;
   for (const peer of answers.values()) {
@@ -510,8 +487,7 @@ function isStuck({ own, isArchiveContested }: PromotionFacts): boolean {
 }
 
 /**
- * Tries to override a refusal with `--force` and `--accept-loss`. Returns null if that works, and otherwise
- * the refusal to report.
+ * Returns null if `--force` and `--accept-loss` override the refusal, and otherwise the refusal to report.
  */
 function judgeForce(
   facts: PromotionFacts,
@@ -529,10 +505,6 @@ function judgeForce(
   return { ...refusal, message: `${refusal.message}; ${why}`, command: forceCommand(facts, announcedLsn) };
 }
 
-/**
- * Returns true if `--accept-loss` allows losing this many operations. If the number is unknown, only
- * `--accept-loss unknown` allows it.
- */
 export function isAccepted(loss: number | 'unknown', acceptLoss: PromoteOptions['acceptLoss']): boolean {
   return acceptLoss === 'unknown' || (acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss);
 }
@@ -562,10 +534,7 @@ function forceCommand(facts: PromotionFacts, announcedLsn: number): string {
 }
 
 /**
- * Returns how many operations a forced failover would lose. Returns `unknown` in cases such as these:
- * - Another node is in a later epoch than the node being promoted, so their LSNs can't be compared.
- * - An unreachable or unknown node may hold further operations.
- * - Two logs conflict.
+ * Counts the operations that a forced failover would lose. The LSNs of different epochs can't be compared.
  */
 function lossByForce(facts: PromotionFacts, announcedLsn: number): number | 'unknown' {
   const { own } = facts;

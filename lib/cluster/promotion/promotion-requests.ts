@@ -23,7 +23,7 @@ import { type PeerState, encodePeerState, parsePeerState, parseVote } from './pe
 import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
 import { EPOCH_REF, type Vote, type VoteBook } from './vote-book.ts';
 
-/** A node keeps at most this many votes open. A vote is open until its promotion succeeds or is withdrawn. */
+/** The most votes that a node keeps open. */
 const VOTES_MAX = 64;
 
 const WITHDRAWAL = v.object({ epoch: EPOCH_REF, nodeId: ID });
@@ -35,7 +35,7 @@ export interface PromotionRequestsDependencies {
   readonly lock: ChangeLock;
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'endEpoch'>;
-  /** Durably withdraws this node's vote for a promotion, and resumes replication if no vote remains. */
+  /** Withdraws a vote durably, and resumes replication if no vote remains. */
   readonly giveUp: (vote: Vote) => Promise<void>;
   /** Receives each state that a peer sends, before this node answers with its own state. */
   readonly onState: (peer: PeerState) => void;
@@ -53,7 +53,7 @@ export class PromotionRequests {
     this.#book = dependencies.book;
   }
 
-  /** Answers a request to one of the routes below. Returns undefined for any other path. */
+  /** Returns undefined for any other path. */
   async serve(path: string, request: TransportRequest): Promise<TransportResponse | undefined> {
     switch (path) {
       case '/peer/state':
@@ -120,8 +120,7 @@ export class PromotionRequests {
       refuse('has restarted as the primary: try again in a few seconds', 'promotion-under-way');
     }
     const highest = highestEpochNumber(this.#facts, this.#book);
-    // Refuse the vote unless the proposed epoch number is higher than every one that this node knows. The
-    // requesting node can retry with a higher number.
+    // The target can retry with a higher number.
     if (vote.epoch.number <= highest) {
       refuse(
         `has voted for epoch ${highest} already, asked for ${vote.epoch.number}: try again`,
@@ -134,8 +133,7 @@ export class PromotionRequests {
     if (this.#book.votes.length >= VOTES_MAX) {
       refuse(`has voted for ${VOTES_MAX} promotions that never finished`);
     }
-    // While this node receives the log, the primary is alive. So refuse the vote, unless the promotion is
-    // forced, or the primary itself wants to open a new epoch.
+    // While this node receives the log, the primary is alive. It may itself want to open a new epoch, though.
     const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(

@@ -53,15 +53,9 @@ import {
 import type { Candidacy } from './succession.ts';
 import type { Vote } from './vote-book.ts';
 
-/**
- * How long a switchover waits for the old primary's epoch-end record to reach this node's log. After this
- * time, the switchover is cancelled. Clients' writes are paused during the wait.
- */
+/** A switchover is cancelled if the epoch-end record takes longer to arrive. Writes are paused meanwhile. */
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
-/**
- * The result of a poll: the known members, their answers, the nodes without data, and the arbiter's answer.
- */
 type Asked = Pick<PromotionFacts, 'members' | 'answers' | 'newcomers' | 'arbiter'>;
 
 const ASK_AGAIN_MS = 100;
@@ -87,7 +81,7 @@ export interface PromotionDependencies {
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'untilEnded'>;
   readonly coordinator: PromotionCoordinator;
-  /** This is undefined if the node has no arbiter. */
+  /** Undefined if the node has no arbiter. */
   readonly claims: EpochClaims | undefined;
 }
 
@@ -123,8 +117,7 @@ export class Promotion {
     } catch (error) {
       if (isFailedAssertion(error)) this.#dependencies.role.fail(error);
       this.#refuse(this.#refusalFrom(error));
-      // This node may have voted for itself before the error. Wake `PromotionCoordinator`, which will either finish the
-      // promotion or withdraw that vote.
+      // This node may have voted for itself. The coordinator finishes the promotion or withdraws that vote.
       this.#coordinator.wake();
     } finally {
       this.#coordinator.peers.endPromotion();
@@ -132,8 +125,8 @@ export class Promotion {
   }
 
   async #plan(): Promise<JudgedPromotion> {
-    // If another promotion of this node is already running, any refusal must name that promotion as its
-    // reason. The normal checks would see the half-finished promotion, and report a misleading reason.
+    // If another promotion of this node is running, a refusal must name that as its reason. The normal checks
+    // would see its half-finished state, and mislead.
     const isUnderWay = this.#coordinator.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
@@ -221,14 +214,9 @@ export class Promotion {
     };
   }
 
-  /**
-   * Adds these nodes to `members`, up to the maximum cluster size:
-   * - the nodes in a peer's member list
-   * - the nodes that the peer has voted for in a failover
-   */
+  /** Adds a peer's members, and the targets of its votes in failovers, up to the maximum cluster size. */
   #addMembers(members: Map<string, Member>, { members: listed, promises }: PeerState): void {
-    // Also add the nodes that the peer voted for in a failover. One of them may be the primary by now, even
-    // if no member list names it.
+    // A target may be the primary by now, even if no member list names it.
     const kept = promises.filter(({ kind }) => kind === 'failover');
     const targets = kept.map(({ targetNodeId, targetUrl }) => ({
       nodeId: targetNodeId,
@@ -279,8 +267,7 @@ export class Promotion {
 
   async #execute(planned: JudgedPromotion): Promise<void> {
     if (planned.kind === 'none') return this.#reportPromoted('none', null, []);
-    // Ask the members again, because things may have changed since the plan was made. This node now holds the
-    // lock for role changes, so no other change can interfere.
+    // Things may have changed since the plan was made. Under the lock, no other role change can interfere.
     const asked = await this.#askEveryone();
     const judged = this.#judge(asked, false);
     const refusal = this.#refusalOf(judged, []);
@@ -299,10 +286,7 @@ export class Promotion {
     }
   }
 
-  /**
-   * Detects an interrupted switchover to this node, in which the old primary has already ended its epoch.
-   * Returns the new epoch that this node has yet to open, or undefined if there is no such switchover.
-   */
+  /** Returns the epoch that this node has yet to open, if a switchover was interrupted after the handover. */
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.#facts;
     const { own } = this.#coordinator.book;
@@ -346,8 +330,8 @@ export class Promotion {
     try {
       await this.#coordinator.peers.askHandover(primary, vote.epoch);
     } catch (error) {
-      // Give up only if the primary explicitly refused, which proves that it did not end its epoch. After any
-      // other error the outcome is unknown, so wait and see whether the epoch-end record arrives.
+      // Only a refusal proves that the primary did not end its epoch. After any other error, the epoch-end
+      // record may still arrive.
       if (isShiplogError(error) && error.code !== 'peer-protocol' && error.code !== 'outcome-unknown') {
         return error;
       }
@@ -394,8 +378,7 @@ export class Promotion {
     const refusal = this.#refusalOf(judged, refusals);
     if (refusal !== null) {
       await this.#giveUp(vote, members);
-      // If a member refused only because it was busy, advise the operator to retry instead of forcing the
-      // promotion.
+      // If a member was only busy, advise the operator to retry instead of forcing the promotion.
       return this.#refuse(
         busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
       );
@@ -418,18 +401,14 @@ export class Promotion {
     );
   }
 
-  /**
-   * Returns the reason to refuse the promotion, or null if it may proceed.
-   * @param refusals the messages of the members that refused to vote.
-   */
+  /** @param refusals the messages of the members that refused to vote. */
   #refusalOf({ plan, kind }: JudgedPromotion, refusals: readonly string[]): PromotionRefusal | null {
     if (refusals.length === 0) return plan.refusal ?? this.#refuseRiskier(kind);
     if (plan.refusal !== null) {
       return { ...plan.refusal, message: [plan.refusal.message, ...refusals].join('; ') };
     }
-    // Some members refused to vote, so work out how many writes a forced promotion would lose:
-    // - None, if this node is already the primary, because it has every write.
-    // - Otherwise an unknown number, because those members may go on confirming the old primary's writes.
+    // A primary has every write. For any other target the loss is unknown, because the members that refused
+    // may go on confirming the old primary's writes.
     const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
@@ -448,8 +427,8 @@ export class Promotion {
    */
   #refuseRiskier(kind: PromotionKind): PromotionRefusal | null {
     const { expectKind, force, acceptLoss } = this.#options;
-    // Treat a failover as a switchover (a planned handover) if it only completes an interrupted switchover to
-    // this node. The old primary has then already ended its epoch, so no write can be lost.
+    // A failover that only completes an interrupted switchover can lose no write, because the old primary has
+    // ended its epoch.
     const actual = kind === 'failover' && this.#ownEndedEpoch() !== undefined ? 'switchover' : kind;
     if (expectKind === undefined || RISK[actual] <= RISK[expectKind]) return null;
     const override = force ? ` --force${acceptLoss === null ? '' : ` --accept-loss ${acceptLoss}`}` : '';
@@ -462,17 +441,15 @@ export class Promotion {
   }
 
   /**
-   * Asks every member to vote for this node's promotion. In the result, `refusals` has the messages of the
-   * members that refused. `busy` is set if one of them refused only because it was busy.
+   * Asks every member for its vote. `busy` is set if one of them refused only because it was busy.
    *
-   * Each answer includes the voter's member list, and any unknown node in that list is asked too. Such a node
-   * may be a new replica that holds the only surviving copy of an acknowledged write.
+   * Any unknown node in a voter's member list is asked too. It may be a new replica with the only surviving
+   * copy of an acknowledged write.
    *
-   * This search finds every such replica. A new replica helps to acknowledge writes only after all members
-   * have confirmed a list that names it. For each voter, there are two cases:
-   * - The voter confirmed the list before voting. Then its answer names the new replica.
-   * - The voter had not confirmed the list. A voter confirms nothing after voting, so the new replica cannot
-   *   help to acknowledge any write.
+   * This finds every such replica, because one counts toward acknowledging writes only after all members have
+   * confirmed a list that names it:
+   * - If a voter confirmed that list before voting, its answer names the replica.
+   * - Otherwise the replica does not count, because a voter confirms nothing after voting.
    */
   async #collect(
     known: readonly Member[],
@@ -495,12 +472,10 @@ export class Promotion {
           answers.set(member.nodeId, state);
         }
       } catch (error) {
-        // Treat a member as unreachable if the request failed or the response was malformed. A member that
-        // refused to vote is handled below: its refusal carries its log position, which may be ahead of this
-        // node's.
+        // The member counts as unreachable. A refusal is different: it carries the member's position, which
+        // may be ahead of this node's.
         if (!isShiplogError(error) || error.code === 'peer-protocol') return;
-        // Treat the member as unreachable if its URL now leads to the wrong node. For example, the node there
-        // was wiped, or the URL leads back to this node.
+        // The URL leads to the wrong node, such as a wiped one or this one, so the member is unreachable too.
         if (error.code === 'other-cluster' || error.code === 'duplicate-node') return;
         refusals.push(messageOf(error));
         if (error.code === 'promotion-under-way') busy = error;
@@ -536,8 +511,8 @@ export class Promotion {
   }
 
   /**
-   * Cancels this node's promotion. The node first removes its own vote from disk, so that the promotion can
-   * never complete. Only then is it safe to tell the other members to resume replication.
+   * Removes this node's own vote from disk first, so that the promotion can never complete. Only then may the
+   * other members resume replication.
    */
   async #giveUp(vote: Vote, members: readonly Member[]): Promise<void> {
     await this.#coordinator.giveUp(vote);
@@ -612,15 +587,11 @@ export class Promotion {
   }
 }
 
-/** Returns true if `peer` is in the same cluster as `own`, and has a longer log or a later epoch. */
 function isAhead(peer: PeerState, own: PeerState): boolean {
   const { kind } = judgePeer(own, peer);
   return kind === 'ahead' || kind === 'superseded';
 }
 
-/**
- * Returns the state that a node attached to its refusal, or undefined if that state is missing or invalid.
- */
 function stateInRefusal(refusal: ShiplogError): PeerState | undefined {
   try {
     return parsePeerState(refusal.extra['state']);

@@ -1,4 +1,9 @@
-/** Lets the primary remove a node's old id from the member list after the node was wiped and got a new id. */
+/**
+ * Lets the primary remove a wiped node's old id from the member list.
+ *
+ * Such a node returns with the same name and URL, but a new id. While the old id is listed, failovers need
+ * `--force`, and new replicas can't count toward acknowledging writes.
+ */
 import type { Logger } from '../../env/observe/logger.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { NodeFacts } from './node-facts.ts';
@@ -24,28 +29,17 @@ export class ReplacedMembers {
   }
 
   /**
-   * Removes a node's old id from the member list after that node has lost its data.
-   *
-   * Such a node returns with the same name and URL, but a new id. The old id never answers again. While the
-   * old id is listed, failovers need `--force`, and new replicas can't count toward acknowledging writes.
-   *
-   * The removal needs two witnesses. A witness is any other member that the whole cluster knows
-   * (`isSettled`). The witnesses protect the writes that only the new id has confirmed. Suppose someone
-   * restores a node from the old disk, and promotes that node:
-   * - The restored node has never heard of the new id.
-   * - In a failover, the restored node must ask every member except the primary. So it asks at least one
-   *   witness.
-   * - The witness reports the new id. The restored node then asks the new id too.
+   * The removal needs two other settled members, to protect the writes that only the new id has confirmed. A
+   * node that is restored from the old disk has never heard of the new id. But its failover must ask every
+   * member except the primary, and so at least one of those two, which reports the new id.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#dependencies;
-    // With an arbiter, `LeaderRecordKeeper` removes the old id, after it has taken that id out of the leader
-    // record.
+    // With an arbiter, `LeaderRecordKeeper` removes the old id, once that is no holder any more.
     if (this.#facts.state !== 'primary' || this.#facts.recordedIds !== null) return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
-    // Only a new member can be a wiped node that has come back. A member is new until every replica has saved
-    // it in the member list (`isSettled`). An older member has run side by side with the other members, so it
+    // Only an unsettled member can be a wiped node. A settled one has run side by side with the others, so it
     // is a separate node even if it shares a name with one of them.
     const isNew = (peer: PeerState): boolean =>
       members.all.some(({ nodeId, isSettled }) => nodeId === peer.nodeId && isSettled !== true);
@@ -62,8 +56,7 @@ export class ReplacedMembers {
           member.isSettled === true && member.nodeId !== nodeId && member.nodeId !== successor.nodeId,
       );
       if (witnesses.length < 2) continue;
-      // Before removing the old member, check that its replacement really runs at the old member's URL. Call
-      // that URL, and see which node id answers.
+      // Check that the replacement really answers at the old member's URL.
       if (
         successor !== own &&
         !holdsAll((await this.#dependencies.peers.askStates([url])).get(successor.nodeId))

@@ -25,7 +25,6 @@ export interface SuccessionDependencies {
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'openEpoch'>;
   readonly policy: () => Pick<FailoverPolicy, 'claims'>;
-  /** Sends this node's state to all members. */
   readonly announce: () => Promise<void>;
 }
 

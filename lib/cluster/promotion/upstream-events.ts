@@ -1,7 +1,4 @@
-/**
- * Handles the messages other than log data that a replica gets from the node it follows: heartbeats, lists of
- * cluster members, and errors that refuse the replica.
- */
+/** Handles what a replica gets from its upstream besides the log: heartbeats, member lists and refusals. */
 import { type ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -42,10 +39,9 @@ export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
   /** The latest member list, until a heartbeat straight from the primary confirms it (see `onMembers`). */
   #unconfirmedList: readonly Member[] | undefined = [];
-  /** The node id of the primary, according to the last heartbeat. */
+  /** According to the last heartbeat. */
   #primaryNodeId: string | undefined;
-  // Every heartbeat retries a failed save of the primary's position, and a failed removal of an old vote.
-  // These two loggers report a lasting failure only once, so that the retries do not flood the log output.
+  // Every heartbeat retries these two steps, so a lasting failure is logged only once.
   readonly #positionSaveFailure: LogOnce;
   readonly #voteRemovalFailure: LogOnce;
 
@@ -60,16 +56,16 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a heartbeat. If the primary's log is ahead of this replica's, saves the primary's position to
-   * disk. If this replica is promoted later, the saved position shows how many operations it lacks.
+   * Saves the primary's position if it is ahead of this log. In a later promotion, that position shows how
+   * many operations this replica lacks.
    */
   onHeartbeat(heartbeat: HeartbeatFrame): void {
     const { book, time, role, generation, upstreamAddress } = this.#options;
     const { epoch, lsn, path } = heartbeat;
     upstreamAddress.noteHeartbeat(heartbeat);
     this.#options.onHeartbeat(heartbeat);
-    // `path` lists the nodes that the heartbeat has passed through, starting with the primary. An empty path
-    // means that the heartbeat does not come from a primary, so its time is ignored.
+    // `path` lists the nodes that the heartbeat has passed, from the primary on. If it is empty, the time is
+    // not a primary's.
     if (path.length > 0) {
       time.syncTo(heartbeat.timeMs ?? heartbeat.wallMs);
       time.ofDay.follow(heartbeat.corrections ?? []);
@@ -77,8 +73,7 @@ export class UpstreamEvents implements UpstreamListener {
     this.#removeFulfilledVotes();
     const saved = book.announced;
     const primaryNodeId = path[0];
-    // If the primary has changed, wake the requests that wait for a new one. For example, a forwarded write
-    // that the former primary refused can be resent.
+    // Wake the requests that wait for a new primary, such as a forwarded write that the former one refused.
     if (primaryNodeId !== this.#primaryNodeId) role.changes.fire();
     this.#primaryNodeId = primaryNodeId;
     const needsSaving =
@@ -98,13 +93,12 @@ export class UpstreamEvents implements UpstreamListener {
     }
   }
 
-  /** Saves the log position that the primary reported in a heartbeat. Resolves with false if that fails. */
+  /** Resolves with false if the save fails. */
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
     const { book, members } = this.#options;
     try {
-      // When the primary changes, save the member list first and the new primary's id second. Once that id is
-      // saved, a failover assumes that this primary is the node that failed, and does not ask it for the
-      // member list. So this replica must already have the list on disk.
+      // Save the member list before a new primary's id. Once that id is saved, a failover assumes that this
+      // primary has failed, and does not ask it for the list.
       if (book.announced?.primaryNodeId !== position.primaryNodeId) await members.save();
       await book.saveAnnounced(position);
       this.#positionSaveFailure.end();
@@ -122,8 +116,7 @@ export class UpstreamEvents implements UpstreamListener {
 
   #removeFulfilledVotes(): void {
     const { book, generation } = this.#options;
-    // This node saves each vote that it casts for another node to become primary. Delete a vote once the log
-    // has reached the epoch that it was for. A failure is harmless, because the next heartbeat retries.
+    // A failure is harmless, because the next heartbeat retries.
     void fulfilVotes(book, generation.engine).then(
       () => this.#voteRemovalFailure.end(),
       (error: unknown) => this.#voteRemovalFailure.note(error),
@@ -131,11 +124,11 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Handles a list of cluster members from the node that this replica follows. New members are added at once.
-   * Members are removed only after a heartbeat straight from the primary has confirmed the list.
+   * Adds new members at once, but removes members only after a heartbeat straight from the primary has
+   * confirmed the list.
    *
-   * Removing a member earlier could lose writes. If this node is promoted, it must ask every node that may
-   * have stored an acknowledged write, and it asks only the members that it knows. Before the heartbeat:
+   * Removing a member earlier could lose writes. A promotion must ask every node that may have an
+   * acknowledged write, and asks only the members that it knows. Before the heartbeat:
    * - the list may be an outdated one, passed on by a replica;
    * - the removed member may have stored operations that have not arrived here yet.
    *
@@ -145,13 +138,12 @@ export class UpstreamEvents implements UpstreamListener {
   onMembers(list: readonly Member[]): void {
     const { node, directory, members, upstreamAddress } = this.#options;
     const { nodeId } = directory.identity;
-    // Find this node in the member list by its id, or else by its name and URL. A node whose data directory
-    // was wiped has a new id, while the list may still have its old one.
+    // A wiped node has a new id, while the list may still have its old one.
     const isOwn = (member: Member): boolean =>
       member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
     const isMember = list.some(isOwn);
-    // A member of the cluster must stream directly from the primary, also after a failover. A replica reports
-    // its progress only to the node that it streams from, and the primary needs those reports.
+    // A member must stream directly from the primary, also after a failover, because it confirms only to its
+    // upstream.
     if (isMember) upstreamAddress.trackPrimary();
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
     const accepted =
@@ -172,14 +164,13 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   async #replaceMembers(list: readonly Member[]): Promise<void> {
-    // Ignore an empty list. It comes from an upstream whose data directory was wiped, and says nothing about
-    // the real membership.
+    // An empty list comes from a wiped upstream, and says nothing about the real membership.
     if (list.length === 0) return;
     const { members, role, upstream, fullDisk } = this.#options;
     try {
       const isSaved = await fullDisk.trySave('save the list of members', () => members.replace(list));
-      // Tell the primary at once that the member list is saved. A new member does not count toward
-      // acknowledging writes until every replica has saved a list that includes it.
+      // Tell the primary at once, because a new member counts toward acknowledging writes only when it is
+      // settled.
       if (isSaved) upstream.confirm();
     } catch (error) {
       role.fail(error);
@@ -199,15 +190,14 @@ export class UpstreamEvents implements UpstreamListener {
       case 'history-diverged':
       case 'follower-ahead':
         upstream.noteRefused();
-        // Leave the conflict to `PromotionCoordinator`. It compares the epoch histories of all members to decide whether
-        // this node or the upstream has the wrong log.
+        // The coordinator compares the epoch histories of all members, to decide which log is wrong.
         node.logger.warn('the upstream has another history', { code: error.code, reason: error.message });
         return coordinator.wake();
       case 'duplicate-node':
         upstream.noteRefused();
         return void this.#resolveDuplicateId(error).catch((cause: unknown) => {
-          // A full disk may keep this node from saving a new id, which is not fatal. The node reconnects with
-          // its old id, is refused as a duplicate again, and then makes another attempt.
+          // A full disk is not fatal. The node reconnects with its old id, is refused again, and then
+          // retries.
           if (!isDiskFull(cause)) role.fail(cause);
         });
       default:
@@ -222,15 +212,12 @@ export class UpstreamEvents implements UpstreamListener {
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, coordinator } = this.#options;
     const url = upstreamAddress.url!;
-    // A node is also refused as a duplicate if the URL that it follows leads back to itself. Check for that
-    // case, because a new id would not fix it.
+    // A node whose upstream URL leads back to itself is refused as a duplicate too. A new id would not fix
+    // that.
     const isOwn = await coordinator.peers.isOwn(url);
     const mayChange = (): boolean =>
       role.state === 'following' && upstreamAddress.url === url && coordinator.changeUnderWay === undefined;
-    // Keep the id, and let `PromotionCoordinator` reconnect, in these cases:
-    // - This node is connecting to itself.
-    // - This node is changing its role or its upstream.
-    // If the id really is a duplicate, the next refusal calls this method again.
+    // The coordinator reconnects. If the id really is a duplicate, the next refusal calls this method again.
     if (isOwn || !mayChange()) return coordinator.wake();
     await coordinator.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
       const { followsPrimary } = directory.identity;

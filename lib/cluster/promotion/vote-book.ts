@@ -1,12 +1,9 @@
 /**
- * Stores this node's votes for promotions. Also stores the highest log position that the primary has
- * announced to this node. Both are on disk before this node reports them to another node.
+ * Stores this node's votes, and the highest position that the primary has announced to it. Both are on disk
+ * before this node reports them to another node.
  *
- * A vote's "target" is the node to be promoted.
- *
- * A vote ends in one of two ways:
- * - The target withdraws it.
- * - This node's log reaches the epoch that the vote is for, or a later epoch.
+ * A vote ends when its target, the node to be promoted, withdraws it. It also ends when this node's log
+ * reaches the vote's epoch or a later one.
  *
  * A new vote does not end an older one, even for the same target. The older promotion may have succeeded and
  * still depend on its vote, and the new promotion may fail.
@@ -18,11 +15,10 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 
 /**
- * A node's commitment to support the promotion of one node, the target. `epoch` is the epoch that the target
- * will open. There are two kinds:
+ * A vote for the target to open `epoch`. There are two kinds:
  * - `failover`: the voter stops confirming writes of earlier epochs.
- * - `switchover`: only the target votes, for itself. The old primary then ends its own epoch with a log
- *   record that names `epoch` as the next one. The target opens `epoch` once it has received that record.
+ * - `switchover`: only the target votes, for itself. It opens `epoch` once it has received the old primary's
+ *   epoch-end record, which names that epoch.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';
@@ -31,7 +27,6 @@ export interface Vote {
   readonly targetUrl: string;
 }
 
-/** The latest log position that this node has heard from a primary, and that primary's id. */
 export interface AnnouncedPosition {
   readonly epoch: EpochRef;
   readonly lsn: number;
@@ -69,7 +64,7 @@ export class VoteBook {
   readonly #file: DurableJsonFile;
   #nodeId: string;
   #content: Content;
-  /** The primary's latest announced log position, waiting to be saved. Cleared when the save starts. */
+  /** Cleared when its save starts. */
   #unsaved: AnnouncedPosition | undefined;
   #saving: Promise<void> = Promise.resolve();
 
@@ -92,17 +87,17 @@ export class VoteBook {
     return this.#content.promises;
   }
 
-  /** Returns this node's latest vote that is still in force, or null. It has the highest epoch number. */
+  /** The open vote with the highest epoch number. */
   get latest(): Vote | null {
     return this.#content.promises.at(-1) ?? null;
   }
 
-  /** Returns this node's vote for its own promotion, if there is one. */
+  /** This node's vote for its own promotion. */
   get own(): Vote | undefined {
     return this.#content.promises.find((vote) => vote.targetNodeId === this.#nodeId);
   }
 
-  /** Returns true if this node has an open vote for another node's failover. */
+  /** True if this node has an open vote for another node's failover. */
   get hasVotedForPeer(): boolean {
     return this.#content.promises.some((vote) => vote !== this.own && vote.kind === 'failover');
   }
@@ -115,10 +110,7 @@ export class VoteBook {
     return this.#content.numberMax;
   }
 
-  /**
-   * Casts a vote, and resolves once it is on disk. If this node had voted for itself earlier, that vote is
-   * removed in the same disk write.
-   */
+  /** Resolves once the vote is durable. The same write removes an earlier vote of this node for itself. */
   async cast(vote: Vote): Promise<void> {
     await this.#change(({ promises, numberMax }) => ({
       promises: [...promises.filter(({ targetNodeId }) => targetNodeId !== this.#nodeId), vote],
@@ -126,7 +118,7 @@ export class VoteBook {
     }));
   }
 
-  /** Removes the vote for an epoch, and resolves once the removal is durable. */
+  /** Resolves once the removal is durable. */
   async withdraw(epochId: string): Promise<void> {
     await this.#withdraw(({ epoch }) => epoch.id === epochId);
   }
@@ -142,16 +134,12 @@ export class VoteBook {
     );
   }
 
-  /**
-   * Switches to a new node id and removes all votes. A node takes a new id when its data directory is a copy
-   * of another node's. The copied votes belong to that other node.
-   */
+  /** Switches to a new node id. The votes go, because they belong to the node whose directory was copied. */
   async beginAs(nodeId: string): Promise<void> {
     this.#nodeId = nodeId;
     await this.withdrawAll();
   }
 
-  /** Removes all votes, for example because this node has opened an epoch that supersedes them. */
   async withdrawAll(): Promise<void> {
     await this.#withdraw(() => true);
   }
@@ -162,11 +150,8 @@ export class VoteBook {
   }
 
   /**
-   * Saves the log position that the primary announced in a heartbeat, unless a later position is already
-   * known.
-   *
-   * At most one save is queued, so a peer cannot pile up unbounded work. When that save starts, it writes the
-   * newest position.
+   * Ignores a position that is older than the known one. At most one save is queued, so a peer cannot pile up
+   * unbounded work. That save writes the newest position.
    */
   saveAnnounced(position: AnnouncedPosition): Promise<void> {
     const known = this.#unsaved ?? this.#content.heard;
@@ -208,7 +193,6 @@ export class VoteBook {
     this.#file.onDiskFailed = listener;
   }
 
-  /** Closes the file: see `DurableJsonFile.close`. */
   close(): Promise<void> {
     return this.#file.close();
   }
