@@ -14,9 +14,11 @@ function write(fields: Partial<Record<keyof PendingTransaction, unknown>> = {}):
 
 /** Lists the runs in their order, if each declines that can. */
 function runsOf(transactions: readonly PendingTransaction[], facts = FACTS): RunKind[] {
-  const runs = [planRun(transactions, facts)];
-  while (['blind', 'near-cache', 'primary'].includes(runs.at(-1))) {
-    runs.push(planRun(transactions, facts, runs.at(-1)));
+  let run = planRun(transactions, facts);
+  const runs = [run];
+  while (['blind', 'near-cache', 'primary'].includes(run)) {
+    run = planRun(transactions, facts, run);
+    runs.push(run);
   }
   return runs;
 }
