@@ -106,8 +106,8 @@ export interface TableExport {
   readonly clusterId: string;
   readonly position: Position;
   readonly rowCount: number;
-  /** Yields the rows whose keys begin with `prefix`, in byte order. */
-  rows(prefix: string): AsyncIterable<RowContent>;
+  /** Yields the copied rows, in byte order. */
+  rows(): AsyncIterable<RowContent>;
   /** Removes the copy from the disk. The caller of `exportTable` must call this. */
   close(): Promise<void>;
 }

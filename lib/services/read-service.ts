@@ -119,17 +119,17 @@ export class ReadService implements Reads {
     return engine;
   }
 
-  async exportTable(copiedPrefix = ''): Promise<TableExport> {
+  async exportTable(prefix = ''): Promise<TableExport> {
     const engine = await this.appliedEngine();
-    const opened = await this.#exports.open(engine.store, copiedPrefix);
+    const opened = await this.#exports.open(engine.store, prefix);
     const { clusterId, rowCount } = opened;
     // Compare all expiry times with the time at which the export started. A key that expires during the
     // download is still exported, because it existed when the table was copied.
     const nowMs = engine.table.nowMs();
-    const rows = (prefix: string): AsyncIterable<RowContent> =>
+    const rows = (): AsyncIterable<RowContent> =>
       engine.table.writeLevel < WRITE_KINDS.expiry.level
-        ? opened.rows(prefix)
-        : unexpired(opened.rows(prefix), nowMs, engine.timeOfDay.corrections);
+        ? opened.rows()
+        : unexpired(opened.rows(), nowMs, engine.timeOfDay.corrections);
     return {
       clusterId,
       rowCount,

@@ -69,10 +69,10 @@ export class NodeStubs {
   beforeRow(hook: () => Promise<unknown>): void {
     const { reads } = this.#node;
     const exportTable = (this.#exportTable ??= reads.exportTable.bind(reads));
-    reads.exportTable = async () => {
-      const opened = await exportTable();
-      async function* rows(prefix: string): ReturnType<typeof opened.rows> {
-        for await (const row of opened.rows(prefix)) {
+    reads.exportTable = async (prefix) => {
+      const opened = await exportTable(prefix);
+      async function* rows(): ReturnType<typeof opened.rows> {
+        for await (const row of opened.rows()) {
           await hook();
           yield row;
         }

@@ -11,7 +11,7 @@ import { asText } from '../support/as-text.ts';
 
 async function rowsOf(table: TableExport): Promise<Map<string, string>> {
   const rows = new Map<string, string>();
-  for await (const { key, value } of table.rows('')) rows.set(key, asText(value));
+  for await (const { key, value } of table.rows()) rows.set(key, asText(value));
   return rows;
 }
 
@@ -69,7 +69,7 @@ describe('an export', () => {
     for (const { node } of [primary, replica]) {
       const table = await cluster.clock.until(node.reads.exportTable());
       const documents: RowDocument[] = [];
-      for await (const row of table.rows('')) documents.push(documentOf(row));
+      for await (const row of table.rows()) documents.push(documentOf(row));
       expect(documents).to.deep.equal([
         { key: 'session', value: 'ann', expires: '2027-01-15T08:00:00.000Z' },
         { key: 'user', value: 'ann' },

@@ -112,8 +112,8 @@ describe('a wrong clock', () => {
         const expiresAtMs = deadlineOn(cluster.primary);
         const list = await clock.until(reads.listKeys({ prefix: 'v', limit: 1, detail: 'position' }));
         expect(list.entries[0]).to.include({ expiresAtMs });
-        const exported = await clock.until(reads.exportTable());
-        const row = await clock.until(exported.rows('v')[Symbol.asyncIterator]().next());
+        const exported = await clock.until(reads.exportTable('v'));
+        const row = await clock.until(exported.rows()[Symbol.asyncIterator]().next());
         expect(row.value).to.include({ expiresAtMs });
         await exported.close();
         for (const start of ['initial', before] as const) {

@@ -362,7 +362,7 @@ export class MemoryStore implements Store {
     }
   }
 
-  async copyTable(path: string, copiedPrefix = ''): Promise<TableCopy> {
+  async copyTable(path: string, prefix = ''): Promise<TableCopy> {
     this.#assertOpen();
     assert(!(await this.#options.disk.exists(path)), `${path} exists already`);
     const { applied, rows, writeLevel } = this.#newest;
@@ -374,10 +374,10 @@ export class MemoryStore implements Store {
       ...applied,
       rowCount: rows.size,
       writeLevel,
-      rows: async function* (prefix) {
+      rows: async function* () {
         for (const [key, row] of inOrder) {
           open();
-          if (key.startsWith(copiedPrefix) && key.startsWith(prefix)) yield { key, ...row };
+          if (key.startsWith(prefix)) yield { key, ...row };
         }
       },
       close: () => Promise.resolve(),

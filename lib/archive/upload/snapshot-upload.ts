@@ -79,7 +79,7 @@ export class SnapshotUpload {
     }
     const point = { clusterId, lsn, chain, history, writeLevel, wallMs: source.nowMs() };
     const snapshot = snapshotRefOf(point);
-    for await (const object of encodeSnapshot(point, this.#paced(copy.rows('')), this.#term.archive)) {
+    for await (const object of encodeSnapshot(point, this.#paced(copy.rows()), this.#term.archive)) {
       if (object.name === manifestName(clusterId, snapshot)) return { snapshot, manifest: object };
       await this.#requireFreeBytes(MARGIN_BYTES_MIN);
       await this.#put(object);

@@ -91,7 +91,7 @@ async function send(
     ...(prefix !== '' && { prefix }),
   };
   try {
-    for await (const chunk of exportChunks(header, table.rows(prefix))) {
+    for await (const chunk of exportChunks(header, table.rows())) {
       if (signal.aborted) {
         throw new ShiplogError('stopping', 'this node is stopping: the export is not complete');
       }

@@ -31,7 +31,7 @@ export interface OpenedExport {
   /** All rows are as of this LSN. */
   readonly lsn: number;
   readonly rowCount: number;
-  rows(prefix: string): AsyncIterable<KeyedRow>;
+  rows(): AsyncIterable<KeyedRow>;
   /** Removes the temporary copy of the table. It is safe to call this more than once. */
   close(): Promise<void>;
 }
@@ -69,7 +69,7 @@ export class TableExports {
         history,
         lsn,
         rowCount,
-        rows: (wanted) => copy.rows(wanted),
+        rows: () => copy.rows(),
         close: () => (closing ??= this.#close(copy)),
       };
     } catch (error) {

@@ -54,8 +54,8 @@ export class SortedCopy {
     this.#rows = rows;
   }
 
-  async nextPage({ readingId, prefix }: KeyedRowsRequest): Promise<KeyedRowsPage> {
-    const pages = this.#readings.get(readingId) ?? this.#pages(prefix);
+  async nextPage({ readingId }: KeyedRowsRequest): Promise<KeyedRowsPage> {
+    const pages = this.#readings.get(readingId) ?? this.#pages();
     this.#readings.set(readingId, pages);
     return (await pages.next()).value;
   }
@@ -64,13 +64,12 @@ export class SortedCopy {
     if (this.#rows instanceof ExternalSort) await this.#rows.clear();
   }
 
-  async *#pages(prefix: string): AsyncGenerator<KeyedRowsPage, KeyedRowsPage> {
+  async *#pages(): AsyncGenerator<KeyedRowsPage, KeyedRowsPage> {
     let rows: RowTuple[] = [];
     let length = 0;
     for await (const group of this.#groups()) {
       for (const row of group) {
         const [key, value] = row;
-        if (!key.startsWith(prefix)) continue;
         rows.push(row);
         length += key.length + value.length;
         if (rows.length < PAGE_ROWS_MAX && length < PAGE_LENGTH_MAX) continue;

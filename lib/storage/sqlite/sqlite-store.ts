@@ -610,7 +610,7 @@ export class SqliteStore implements Store {
         ...stateOf(applied),
         rowCount,
         writeLevel,
-        rows: (wanted) => rowsOfCopy(thread, { prefix: wanted, readingId: (readingId += 1) }),
+        rows: () => rowsOfCopy(thread, { readingId: (readingId += 1) }),
         close: () => this.#endTask(thread),
       };
     } catch (error) {

@@ -210,7 +210,6 @@ export interface CopiedTable extends AppliedRecord {
 }
 
 export interface KeyedRowsRequest {
-  readonly prefix: string;
   /** A new id begins at the first page. */
   readonly readingId: number;
 }

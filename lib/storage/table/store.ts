@@ -79,11 +79,10 @@ export interface TableCopy extends LogPoint {
   /** Counts all rows of the table, also those that were not copied. */
   readonly rowCount: number;
   /**
-   * Yields the copied rows whose keys begin with `prefix`, ordered by their keys' bytes. Only one page of rows is in
-   * memory at a time.
+   * Yields the copied rows, ordered by their keys' bytes. Only one page of rows is in memory at a time.
    * @throws ShiplogError `store-failed`.
    */
-  rows(prefix: string): AsyncIterable<KeyedRow>;
+  rows(): AsyncIterable<KeyedRow>;
   /** Closes the copy, and frees its disk space. */
   close(): Promise<void>;
 }

@@ -166,12 +166,12 @@ export class StampedCalls {
     const node = this.#node;
     const request = requestOf('GET', '/export');
     await untilShown(request, node, request.head.reading);
-    const table = await node.reads.exportTable();
+    const table = await node.reads.exportTable(key);
     try {
       await untilEverywhere(request, node, table.position.lsn, '');
       const stamp = stepStamp(request, node.step);
       let value = 0;
-      for await (const row of table.rows(key)) if (row.key === key) value = Number(row.value);
+      for await (const row of table.rows()) if (row.key === key) value = Number(row.value);
       return { value, position: table.position, stamp };
     } finally {
       await table.close();

@@ -17,8 +17,8 @@ describe('the export route', () => {
     openExports = 0;
     const { reads } = server.node;
     const exportTable = reads.exportTable.bind(reads);
-    reads.exportTable = async () => {
-      const opened = await exportTable();
+    reads.exportTable = async (prefix) => {
+      const opened = await exportTable(prefix);
       openExports += 1;
       return { ...opened, close: () => opened.close().then(() => void (openExports -= 1)) };
     };

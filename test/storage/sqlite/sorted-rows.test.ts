@@ -87,7 +87,7 @@ describe('the rows of a table that are sorted by key', () => {
         const copy = await copyOf(prefix);
         const rows: RowTuple[] = [];
         for (let isLast = false; !isLast;) {
-          const page = await copy.nextPage({ readingId: 1, prefix: '' });
+          const page = await copy.nextPage({ readingId: 1 });
           rows.push(...page.rows);
           ({ isLast } = page);
         }

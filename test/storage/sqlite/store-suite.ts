@@ -231,7 +231,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         ...[store, snapshot].map((each) => [...expected.keys()].map((key) => ({ key, ...each.get(key)! }))),
         entries as KeyedRow[],
         store.rowsAfter(0),
-        copy.rows(''),
+        copy.rows(),
       ];
       for (const rows of found) {
         const table = new Map<string, StoredRow>();
@@ -669,9 +669,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
     });
 
     describe('asked for a copy', () => {
-      async function rowsOf(copy: TableCopy, prefix = ''): Promise<KeyedRow[]> {
+      async function rowsOf(copy: TableCopy): Promise<KeyedRow[]> {
         const rows: KeyedRow[] = [];
-        for await (const row of copy.rows(prefix)) rows.push(row);
+        for await (const row of copy.rows()) rows.push(row);
         return rows;
       }
 
@@ -718,16 +718,12 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
             ...['a', 'a/', 'a/1', 'a/\u{10FFFF}', 'a/é', 'a0', 'A/1', '%'].map((key) => put(key, '1')),
           ),
         ]);
-        const copy = await store.copyTable(fixture.newPath());
-        expect((await rowsOf(copy, 'a/')).map(({ key }) => key)).to.deep.equal([
-          'a/',
-          'a/1',
-          'a/é',
-          'a/\u{10FFFF}',
-        ]);
-        expect((await rowsOf(copy, '%')).map(({ key }) => key)).to.deep.equal(['%']);
-        expect(await rowsOf(copy, 'b')).to.deep.equal([]);
-        await copy.close();
+        const cases = { 'a/': ['a/', 'a/1', 'a/é', 'a/\u{10FFFF}'], '%': ['%'], b: [] };
+        for (const [prefix, keys] of Object.entries(cases)) {
+          const copy = await store.copyTable(fixture.newPath(), prefix);
+          expect((await rowsOf(copy)).map(({ key }) => key)).to.deep.equal(keys);
+          await copy.close();
+        }
       });
 
       it('ends with the store', async () => {
