@@ -44,10 +44,7 @@ export interface DownstreamOptions
     >,
     Pick<FollowerRetentionOptions, 'primaryNeededAfterLsn'> {
   readonly members: MemberList;
-  /**
-   * Returns the log format version that a reader needs in order to decode every operation this node has
-   * applied. `protocol/write-level` lists the versions.
-   */
+  /** Returns the write level that the visible operations require. */
   readonly visibleWriteLevel: () => number;
   /** Is called once in each heartbeat interval. */
   readonly onSweep?: () => void;

@@ -14,9 +14,6 @@ export class OutgoingStream implements LeaseStream {
   readonly streamId: string;
   /** The follower's node id. It is undefined for an anonymous reader, which sends no confirmations. */
   readonly nodeId: string | undefined;
-  /**
-   * The newest version of the log's operation format that the reader can decode: see `protocol/write-level`.
-   */
   readonly writeLevel: number;
   readonly cursor: WalCursor;
   /** True if the follower accepts early groups, and knows every kind of write that they may hold. */

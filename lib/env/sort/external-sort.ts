@@ -99,7 +99,6 @@ export class ExternalSort implements AsyncDisposable {
   }
 }
 
-/** Takes the chunks for one write. */
 function takeWrite(chunks: Iterator<Buffer, void>): Buffer[] {
   const taken: Buffer[] = [];
   for (let bytes = 0; bytes < WRITE_BYTES;) {

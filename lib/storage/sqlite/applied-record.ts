@@ -7,7 +7,6 @@ export interface AppliedRecord extends LogPoint {
   readonly epochs: readonly Epoch[];
 }
 
-/** Rebuilds an `AppliedState` from the plain data that a worker thread sends. */
 export function stateOf({ clusterId, lsn, chain, epochs }: AppliedRecord): AppliedState {
   return { clusterId, lsn, chain, history: new EpochHistory(epochs) };
 }

@@ -1,22 +1,18 @@
 /**
- * Detects whether a database file is unchanged since a node closed it. A clean stop records the file's size
- * and modification time for this purpose.
+ * Detects whether a database file is unchanged since a node closed it.
  *
  * A complete copy of the closed file counts as unchanged. A copy that was made while the node was still
- * writing counts as changed. Such a copy may look sound, but it can mix old and new pages.
+ * writing counts as changed. It may look sound, but can mix old and new pages.
  */
 import { statSync } from 'node:fs';
 import { fileMarkOf } from '../../env/disk/file-mark.ts';
 
-/**
- * The resolutions in which a file's modification time may be stored, from 1 ns to 1 s. A tool that copies the
- * file may round the time down to any of them.
- */
+/** A tool that copies the file may round its modification time down to any of these units. */
 const TIME_UNITS_NS = [1n, 100n, 1_000n, 1_000_000n, 1_000_000_000n] as const;
 
 /**
- * Returns a fingerprint of a cleanly closed database file: its size and modification time. Returns undefined
- * if the file is missing, or if a non-empty SQLite WAL shows that it was not closed cleanly.
+ * Returns the file's size and modification time. Returns undefined if the file is missing, or if a non-empty
+ * WAL shows that it was not closed cleanly.
  */
 export function markOfClosedTable(path: string): string | undefined {
   if ((statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0) return undefined;

@@ -13,16 +13,10 @@ export interface ColdReadsOptions {
   readonly readInThread: (keys: readonly string[], threadIndex: number) => Promise<number>;
 }
 
-/**
- * Prefetching starts when the average read time exceeds `COLD_MS`. It stops when the average falls below
- * `WARM_MS`.
- */
+/** Prefetching starts above an average read time of `COLD_MS`, and stops below `WARM_MS`. */
 const COLD_MS = 0.06;
 const WARM_MS = 0.025;
-/**
- * Read times are capped at this value before they are averaged. One very slow read should not start
- * prefetching: the thread may just have been waiting for a CPU.
- */
+/** One very slow read should not start prefetching: the thread may just have been waiting for a CPU. */
 const SAMPLE_MS_MAX = 0.5;
 /** The moving average of the read time covers about this many reads. */
 const AVERAGED_READS = 32;
@@ -44,8 +38,7 @@ export class ColdReads {
   }
 
   /**
-   * Records how long a read took on the main thread. Does nothing while prefetching is on: all reads are fast
-   * then, so they say nothing about the disk.
+   * Ignores the main thread's reads during prefetching: they are all fast, and say nothing about the disk.
    */
   noteRead(durationMs: number): void {
     if (!this.#isCold) this.#addSamples(durationMs, 1);
@@ -73,8 +66,7 @@ export class ColdReads {
     const backlogMax = Math.max(KEYS_PER_CALL - 1, Math.min(...backlogs));
     const index = backlogs.findIndex((keyCount) => keyCount <= backlogMax);
     backlogs[index]! += keys.length;
-    // Prefetching should turn off if it keeps failing. So count a failed prefetch as 0 ms, which lowers the
-    // average read time.
+    // A failure counts as 0 ms, so that prefetching turns off if it keeps failing.
     const durationMs = await this.#options.readInThread(keys, index).catch(() => 0);
     backlogs[index]! -= keys.length;
     if (index === backlogs.length - 1 && backlogs.length < THREADS_MAX) backlogs.push(0);

@@ -36,7 +36,7 @@ export function identifyDatabaseFile(path: string): void {
   withFile(path, { readonly: true }, (database) => assertSchema(database, path));
 }
 
-/** Sets the cluster id of a verified database file to `clusterId`, and syncs the file to disk. */
+/** Sets the cluster id of a verified file, and syncs it. */
 export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecord {
   return withFile(path, { readonly: false }, (database) => {
     // Leave WAL mode, so that a single file remains even if the backup was a copy of a live database.
@@ -53,8 +53,8 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   if (depth === 'schema') return readAppliedRecord(database);
   if (depth === 'pages') {
     keepFewPages(database);
-    // Memory-map the file for speed. A disk error on a mapped page would kill the process. That risk is small
-    // here: the file was written moments ago, so nearly all its pages are still in the page cache.
+    // The risk of a disk error is small here: the file was just written, so nearly all of it is in the page
+    // cache.
     mapBeginning(database);
   }
   const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {
@@ -62,10 +62,7 @@ function check(database: Database, path: string, depth: FileCheck): AppliedRecor
   }) as string;
   if (verdict !== 'ok') throw damaged(path, verdict);
   const record = readAppliedRecord(database);
-  // Look for a row that no node would have written. Any of these means that the file is damaged:
-  // - an LSN beyond the file's log position
-  // - a key or value that is too large
-  // - an invalid expiry time
+  // A row that no node would have written shows damage.
   const wrong = database
     .prepare<
       [number, number, number, number],

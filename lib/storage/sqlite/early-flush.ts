@@ -8,10 +8,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 
-/**
- * Background syncing starts once a transaction or checkpoint has run this long. Work that ends sooner writes
- * little data, so a single sync at the end does not delay Shiplog's log.
- */
+/** Work that ends sooner writes little, so a single sync at its end does not delay Shiplog's log. */
 const BEGIN_AFTER_MS = 100;
 const PAUSE_MS = 20;
 
@@ -19,11 +16,8 @@ export class EarlyFlush {
   readonly #path: string;
   readonly #clock: Clock;
   /**
-   * A descriptor of the database file, used for syncing. It must stay open until `close`: closing any
-   * descriptor of a file drops SQLite's POSIX locks on that file.
-   *
-   * SQLite's WAL is different. It has no locks and may be replaced between syncs, so its descriptor is not
-   * kept.
+   * This must stay open until `close`, because closing any descriptor of a file drops SQLite's POSIX locks on
+   * it. SQLite's WAL has no locks and may be replaced between syncs, so its descriptor is not kept.
    */
   #databaseFile: Promise<FileHandle | undefined> | undefined;
   #workCount = 0;
@@ -35,7 +29,7 @@ export class EarlyFlush {
     this.#clock = clock;
   }
 
-  /** Awaits `work` and returns its result. Meanwhile, syncs the database file and SQLite's WAL repeatedly. */
+  /** Syncs the database file and SQLite's WAL repeatedly until `work` ends. */
   async during<Result>(work: Promise<Result>): Promise<Result> {
     this.#workCount += 1;
     const timer = this.#clock.setTimer(BEGIN_AFTER_MS, () => {
@@ -51,10 +45,7 @@ export class EarlyFlush {
     }
   }
 
-  /**
-   * Closes the descriptor of the database file. Call it only after all SQLite connections to that file are
-   * closed, because it drops their POSIX locks.
-   */
+  /** Call this only after all SQLite connections to the file are closed: see `#databaseFile`. */
   async close(): Promise<void> {
     const databaseFile = this.#databaseFile;
     this.#databaseFile = undefined;

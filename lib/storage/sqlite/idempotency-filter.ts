@@ -1,18 +1,17 @@
 /**
- * A bitmap of the request ids that may have an idempotency record. If an id's bit is 0, the id has no record,
- * and no query is needed. That is the usual case, since nearly every request is new.
+ * A bitmap of the request ids that may have an idempotency record. It saves the query for a new request,
+ * which is the usual case.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { REQUEST_ID_BYTES } from '../../protocol/operation-codec.ts';
 import { RequestIdBitmap } from '../table/request-id-bitmap.ts';
 
 const BITS = 2 ** 24;
-/** The filter loads at most this many request ids in one query, which then takes only a few milliseconds. */
+/** A query for this many ids takes only a few milliseconds. */
 const ROWS_PER_READ = 8_192;
 /**
- * The bitmap of known request ids is rebuilt after this many new ids. An id's bit stays set when its
- * idempotency record is deleted. Without rebuilds, nearly all bits would end up set, and the bitmap would
- * rule out no id.
+ * The bitmap is rebuilt after this many new ids. A bit stays set when its record is deleted, so the bitmap
+ * would otherwise end up ruling out no id.
  */
 const NEW_IDS_MAX = BITS / 8;
 
@@ -20,7 +19,7 @@ export class IdempotencyFilter {
   readonly #select: Statement<[number], readonly [lastLsn: number | null, ids: string | null]>;
   readonly #bitmap = new RequestIdBitmap(BITS / 8);
   #throughLsn = 0;
-  /** The number of request ids added to the bitmap since it was built. Undefined while it is being built. */
+  /** The ids added since the bitmap was built. Undefined while it is being built. */
   #newCount: number | undefined;
   #isWhole = false;
 
@@ -34,17 +33,14 @@ export class IdempotencyFilter {
   }
 
   /**
-   * Call this after each SQLite transaction. The transaction may have added request ids, so the filter rules
-   * out no id until `catchUp` has loaded them.
+   * Call this after each transaction. The filter then rules out no id until `catchUp` has loaded the new
+   * ones.
    */
   noteApplied(): void {
     this.#isWhole = false;
   }
 
-  /**
-   * Reads up to a few thousand new request ids from the table of idempotency records, and adds them to the
-   * filter.
-   */
+  /** Loads the next `ROWS_PER_READ` ids. */
   catchUp(): void {
     if (this.#isWhole) return;
     if ((this.#newCount ?? 0) > NEW_IDS_MAX) {
@@ -60,10 +56,7 @@ export class IdempotencyFilter {
     if (this.#isWhole || this.#newCount !== undefined) this.#newCount = (this.#newCount ?? 0) + count;
   }
 
-  /**
-   * Returns false if the request id certainly has no idempotency record, and true if it may have one. The
-   * result is always true until the filter has loaded all stored ids.
-   */
+  /** Returns false if the id certainly has no record. */
   mayHave(requestId: Buffer): boolean {
     return !this.#isWhole || this.#bitmap.mayHave(requestId);
   }

@@ -21,7 +21,7 @@ export interface LoggedIdempotencyRecord {
   readonly outcome: string;
 }
 
-/** Yields the idempotency records of a payload. It decodes one at a time, to keep memory use low. */
+/** Decodes one record at a time, to keep memory use low. */
 export function* idempotencyRecordsIn(
   payload: Buffer,
   firstLsn: number,
@@ -54,7 +54,6 @@ export class IdempotencyTable {
   readonly #database: Database;
   readonly #bounds: IdempotencyBounds;
   #statements: Statements | undefined;
-  /** The number of idempotency records in the table. */
   #count = 0;
 
   constructor(database: Database, bounds: IdempotencyBounds) {
@@ -105,11 +104,7 @@ export class IdempotencyTable {
     if (surplus > 0) this.#count -= removeFirst.run(surplus).changes;
   }
 
-  /**
-   * Discards the prepared statements. Call this after a rollback, because the rollback may have undone the
-   * creation of the `answers` table. The next write then checks for the table, counts its rows and prepares
-   * the statements again.
-   */
+  /** The rollback may have undone the creation of `answers`, so the next write must open the table again. */
   noteRollback(): void {
     this.#statements = undefined;
   }
@@ -121,9 +116,8 @@ export class IdempotencyTable {
     this.#count = database.prepare<[], number>('SELECT count(*) FROM answers').pluck().get()!;
     this.#statements = {
       replace: database.prepare(insertOf('REPLACE', 1)),
-      // Inserts many rows at once. OR IGNORE skips conflicting rows, so the statement cannot abort halfway.
-      // SQLite then needs no undo journal, which makes the insert faster. If a row was skipped, `#insert`
-      // writes all the rows again with `replace`.
+      // With OR IGNORE, the statement cannot abort halfway, so SQLite saves its undo journal. If a row was
+      // skipped, `#insert` writes all the rows again with `replace`.
       insertMany: database.prepare(insertOf('IGNORE', ROWS_PER_STATEMENT)),
       oldest: database.prepare<[], number>('SELECT wall_ms FROM answers ORDER BY lsn LIMIT 1').pluck(),
       removeOld: database.prepare(`${first} AND wall_ms < ?`),

@@ -35,8 +35,8 @@ import {
 } from '../table/usage-slice.ts';
 
 /**
- * The form in which a page is sent from one thread to another. An entry that has only a key is sent as a
- * string, which is three times as fast as sending an object.
+ * Between threads, an entry that has only a key is sent as a string, which is three times as fast as an
+ * object.
  */
 export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
 
@@ -125,10 +125,7 @@ export function readUsageSlice(database: Database, request: UsageSliceRequest): 
 }
 
 /**
- * Builds the WHERE clause for a key range.
- *
- * The range's bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the
- * key index.
+ * The bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the key index.
  */
 function conditionOf({ nowMs, throughLsn }: ListedRange, expiryCheck: ExpiryCheck = 'by-index'): string {
   const conditions = [WITHIN_BOUNDS];
@@ -227,8 +224,8 @@ class PageBuilder {
       (indexScans -= 1) >= 0 ? byIndex! : byRow!;
     const skipsKeys = skipsPages || (exceptKeys?.size ?? 0) > 0;
     if (delimiter === undefined && (detail === 'key' || detail === 'position') && !skipsKeys) {
-      // Without a delimiter or values, only `limit` decides where the page ends. So fetch all its rows in one
-      // call, which is faster than iterating. Ask for one extra row to learn whether more follow.
+      // Only `limit` decides where this page ends, so fetch it in one call, which is faster than iterating.
+      // One extra row shows whether more follow.
       const rows = nextStatement()
         .pluck(detail === 'key')
         .all(...parametersOf(this.#request), limit + 1);
@@ -288,10 +285,8 @@ class PageBuilder {
   }
 
   /**
-   * Returns true if the next entry does not fit on the page.
-   *
-   * Read the next entry before calling this method. That way, a page counts as full only if more entries
-   * exist, and a client never fetches a next page that turns out to be empty.
+   * Returns true if the next entry does not fit. Read that entry first, so that a client never fetches a next
+   * page that turns out to be empty.
    */
   #isFull(valueBytes: number): boolean {
     const { limit, bytesMax } = this.#request;
@@ -299,10 +294,7 @@ class PageBuilder {
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
-  /**
-   * Lists all keys that start with the prefix `folded` as one entry, like a directory. The listing then
-   * continues after those keys.
-   */
+  /** Lists all keys that start with `folded` as one entry, and continues after them. */
   #jumpOver(folded: string): void {
     this.entries.push({ key: folded, isFolded: true });
     const { low, high } = this.#bounds;
@@ -323,7 +315,7 @@ function summarized({ bytes, marked, ...entry }: SelectedRow): ListedKey {
 const NO_LIMIT = -1;
 const statements = new WeakMap<Database, Map<string, Statement>>();
 
-/** Returns a prepared statement, cached for each database. Only a few different SQL texts exist. */
+/** The cache needs no limit, because only a few SQL texts exist. */
 function statementOf<Row = SelectedRow>(database: Database, sql: string): Statement<unknown[], Row> {
   const known = statements.get(database) ?? new Map<string, Statement>();
   statements.set(database, known);
@@ -332,10 +324,7 @@ function statementOf<Row = SelectedRow>(database: Database, sql: string): Statem
   return statement as Statement<unknown[], Row>;
 }
 
-/**
- * Runs `read` in one transaction. The rows and the LSN that `read` sees then come from the same moment, even
- * if the writer thread commits in the meantime.
- */
+/** The rows and the LSN that `read` sees come from one moment, even if the writer commits meanwhile. */
 function inOneState<Result>(database: Database, read: () => Result): Result {
   database.exec('BEGIN');
   try {

@@ -11,20 +11,13 @@ import { sortRanges } from '../../base/sort-ranges.ts';
 export class LastWrites {
   /** The number of distinct keys. */
   count = 0;
-  /**
-   * Both arrays have one entry per distinct key, which describes the key's last operation:
-   * - `offsets`: the byte at which the operation starts in the payload
-   * - `indexes`: the operation's number within the payload
-   *
-   * An `entry` is the index of one key in these arrays.
-   */
+  /** For each distinct key (an `entry`), its last operation's byte offset and number within the payload. */
   readonly offsets: Uint32Array;
   readonly indexes: Uint32Array;
   readonly #bytes: Buffer;
   readonly #other: OperationCursor;
   /**
-   * A hash table of the transaction's keys, at most half full. Each slot holds two numbers. The first is the
-   * key's hash. The second is 1 + the key's index in the `offsets` array, or 0 for a free slot.
+   * A hash table, at most half full. A slot holds the key's hash, and then 1 + its entry, or 0 if it is free.
    */
   readonly #slots: Uint32Array;
 
@@ -36,7 +29,7 @@ export class LastWrites {
     this.#slots = new Uint32Array(4 * 2 ** Math.ceil(Math.log2(operationCount + 1)));
   }
 
-  /** Records an operation. Call it in payload order. */
+  /** Call this in payload order. */
   note({ start, keyStart, valueStart }: OperationCursor, index: number): void {
     const slots = this.#slots;
     const hash = hashOfKey(this.#bytes, keyStart, valueStart);
@@ -57,9 +50,7 @@ export class LastWrites {
     this.indexes[entry] = index;
   }
 
-  /**
-   * Sorts the recorded operations by the bytes of their keys. No more operations may be recorded afterwards.
-   */
+  /** Sorts the entries by their keys' bytes. Do not call `note` afterwards. */
   sortByKey(): void {
     const starts = new Uint32Array(this.count);
     const ends = new Uint32Array(this.count);

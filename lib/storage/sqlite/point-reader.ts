@@ -16,7 +16,6 @@ export interface PointReaderOptions {
   /** A connection from `openPointReader`. The reader closes it. */
   readonly database: Database;
   readonly hints: RowHints;
-  /** The reader uses `clock.defer` to end its SQLite read transaction after the current event loop turn. */
   readonly clock: Pick<Clock, 'defer'>;
 }
 
@@ -28,15 +27,13 @@ export class PointReader {
   readonly #select: Statement<[string], StoredRow & { readonly rowId: number }>;
   readonly #selectKey: Statement<[string], number>;
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
-  /**
-   * Looks up an idempotency record. The statement can't be prepared until the table of these records exists.
-   */
+  /** This can't be prepared until the table `answers` exists. */
   #selectRecord: Statement<[Buffer], IdempotencyRecord> | undefined;
   #selectRenewed: Statement<[string], Value> | undefined;
   #idempotencyFilter: IdempotencyFilter | undefined;
   /**
-   * True if `#idempotencyFilter` has been refreshed from the database in the current read transaction. A
-   * refresh blocks the event loop for a few milliseconds, so each transaction allows only one refresh.
+   * A read transaction refreshes `#idempotencyFilter` only once, because that blocks the event loop for a few
+   * milliseconds.
    */
   #hasFilterRead = false;
   readonly #isInSchema: Statement<[string], number>;
@@ -83,8 +80,8 @@ export class PointReader {
   }
 
   /**
-   * Returns up to `countMax` keys that expire at or before `untilMs`, ordered by expiry time and then by key.
-   * The result starts after the entry `after`. It is undefined if the table has only the index of expiry buckets.
+   * Like `Store.dueKeys`, with ties ordered by key. Returns undefined if the table has the index of expiry
+   * buckets.
    */
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] | undefined {
     this.#beginReads();
@@ -140,10 +137,7 @@ export class PointReader {
 
   /**
    * Opens a read transaction that all reads in this turn of the event loop share. With a transaction of its
-   * own, each read would cost twice as much.
-   *
-   * The transaction ends with the turn, so it blocks checkpoints only briefly. It ends sooner if the writer
-   * applies new writes (`noteApplied`), so that the next read sees them.
+   * own, each read would cost twice as much. It ends with the turn, so it blocks checkpoints only briefly.
    */
   #beginReads(): void {
     if (this.#database.inTransaction) return;
@@ -157,13 +151,12 @@ export class PointReader {
     try {
       this.#commit.run();
     } catch (error) {
-      // If the transaction is still open, COMMIT has failed, so throw. If the transaction has ended, COMMIT
-      // has only repeated the error of an earlier read from a damaged page. That error was already reported.
+      // If the transaction has ended, COMMIT has only repeated the error of an earlier read from a damaged
+      // page. That error was already reported.
       if (this.#database.inTransaction) throw error;
     }
   }
 
-  /** Returns the size of the database file, and the total size of the free pages in that file. */
   size(): { readonly fileBytes: number; readonly unusedBytes: number } {
     return {
       fileBytes: this.#pageCount.get()! * this.#pageSizeBytes,

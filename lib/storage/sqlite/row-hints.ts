@@ -16,15 +16,12 @@ const ROW_ID_BITS = 24;
 const ROW_ID_MAX = 2 ** ROW_ID_BITS - 1;
 const BUCKETS_MIN = 1024;
 const BUCKETS_MAX = 2 ** ROW_ID_BITS / SLOTS_PER_BUCKET;
-/**
- * The minimum number of hint slots per row. With fewer slots, buckets would often overflow and lose hints.
- */
+/** With fewer slots, buckets would often overflow and lose hints. */
 const SLOTS_PER_ROW = 1.5;
 
 export class RowHints {
   /**
-   * The shared memory that maps keys to their probable SQLite row ids. Pass it to `new RowHints` in another
-   * thread to share the map. It reserves 64 MiB, but only the part in use takes up RAM.
+   * Pass this to `new RowHints` in another thread. It reserves 64 MiB, but only the part in use takes up RAM.
    */
   readonly shared: SharedArrayBuffer;
   readonly #slots: Int32Array;
@@ -39,7 +36,7 @@ export class RowHints {
     this.#bucketCount[0] ||= BUCKETS_MIN;
   }
 
-  /** Grows the table to hold `rowCount` hints. Growing discards all existing hints. */
+  /** Growing discards all hints. */
   growTo(rowCount: number): void {
     const before = this.#bucketCount[0]!;
     let buckets = BUCKETS_MIN;
@@ -66,7 +63,7 @@ export class RowHints {
     this.#slots[at] = (tag << ROW_ID_BITS) | rowId;
   }
 
-  /** Returns the probable row id of the key, or 0 if there is no hint. */
+  /** Returns 0 if there is no hint. */
   find(key: string): number {
     const hash = scatter(mixText(0, key));
     const first = this.#firstSlot(hash);
@@ -77,7 +74,6 @@ export class RowHints {
     return 0;
   }
 
-  /** Returns the index of the first slot in the hash's bucket. */
   #firstSlot(hash: number): number {
     return (hash & (this.#bucketCount[0]! - 1)) * SLOTS_PER_BUCKET;
   }

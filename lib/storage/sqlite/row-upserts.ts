@@ -2,10 +2,7 @@
 import type { Database, Statement } from 'better-sqlite3';
 import { ROW_COLUMNS, ROW_PARAMETER_COUNT, type RowParameters, rowValuesOf } from './row-columns.ts';
 
-/**
- * One SQL statement writes this many rows. With one statement per row, a third of the time would be spent on
- * the overhead of calling SQLite.
- */
+/** With one statement per row, the overhead of calling SQLite would take a third of the time. */
 const ROWS_PER_STATEMENT = 32;
 /** Each row begins with its row id. */
 const PARAMETERS_PER_ROW = 1 + ROW_PARAMETER_COUNT;
@@ -34,15 +31,14 @@ export class RowUpserts {
     while (this.#waiting.length > 0) this.#upsertOne.run(this.#waiting.splice(0, PARAMETERS_PER_ROW));
   }
 
-  /** Drops the rows that are not written yet. Call this after a rollback. */
+  /** Drops the rows that are not written yet. */
   noteRollback(): void {
     this.#waiting = [];
   }
 }
 
 /**
- * Builds one SQL statement that inserts or updates the given number of rows. The rows must have distinct
- * keys. Two details make the statement fast:
+ * The rows must have distinct keys. Two details make the statement fast:
  * - Rows are addressed by row id, so SQLite need not search for their keys.
  * - With `OR FAIL`, SQLite keeps no journal for undoing a half-done statement. That is safe, because any
  *   error rolls back the whole transaction.

@@ -21,13 +21,13 @@ import { PAGE_ID_LENGTH, PAGE_MARK, PAGE_SUFFIX_BYTES } from '../../protocol/pag
 import type { AppliedState } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
 
-/** SQLite's `application_id` for Shiplog databases: "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
+/** "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
 /**
  * The format versions of a database file, stored in SQLite's `user_version`.
  *
- * A file is upgraded only when it first needs a newer feature, such as an expiry time. It is never
- * downgraded. A release refuses to open a version that it does not know.
+ * A file is upgraded only when it first needs a newer feature, so that earlier releases can read it until
+ * then. It is never downgraded. A release refuses to open a version that it does not know.
  */
 const FORMAT = {
   first: FIRST_WRITE_LEVEL,
@@ -64,7 +64,7 @@ const TABLES = {
 ) STRICT`,
 } as const;
 
-/** An index of the keys by expiry time. It is a partial index, so rows that never expire cost nothing. */
+/** The index is partial, so rows that never expire cost nothing. */
 const DEADLINE_INDEX = {
   kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
 } as const;
@@ -80,7 +80,6 @@ export const EXPIRY_BUCKET = 'expires_at_ms >> 20';
 const BUCKET_INDEX = {
   kv_by_expiry_bucket: `CREATE INDEX kv_by_expiry_bucket ON kv(${EXPIRY_BUCKET}, lsn, expires_at_ms) WHERE expires_at_ms IS NOT NULL`,
 } as const;
-/** The table of idempotency records. It is created when the first record is written. */
 const ANSWERS = `CREATE TABLE answers(
   lsn INTEGER PRIMARY KEY,
   request_id BLOB NOT NULL UNIQUE,
@@ -113,8 +112,7 @@ const MARKED_INDEX = {
 
 /** Creates the tables in an empty database, at LSN 0 of the cluster `clusterId`. */
 export function createSchema(database: Database, clusterId: string): void {
-  // With auto-vacuum, the file shrinks whenever a transaction frees pages. Auto-vacuum must be enabled
-  // before the first table is created.
+  // With auto-vacuum, the file shrinks whenever a transaction frees pages. It must precede the first table.
   database.pragma('auto_vacuum = FULL');
   database.exec('BEGIN IMMEDIATE');
   for (const sql of Object.values(TABLES)) database.exec(sql);
@@ -124,37 +122,27 @@ export function createSchema(database: Database, clusterId: string): void {
   database.exec('COMMIT');
 }
 
-/**
- * Adds the index of expiry times, and raises the file's format version. Call it in the transaction that
- * writes the first row with an expiry time. Files without such rows stay readable by earlier releases.
- */
+/** Call this in the transaction that writes the first row with an expiry time. */
 export function allowDeadlines(database: Database): void {
   if (allowsDeadlines(database)) return;
   for (const sql of Object.values(DEADLINE_INDEX)) database.exec(sql);
   database.pragma(`user_version = ${FORMAT.withDeadlines}`);
 }
 
-/**
- * Creates the table of idempotency records, and raises the file's format version. Call it in the transaction
- * that writes the first such record.
- */
+/** Call this in the transaction that writes the first idempotency record. */
 export function allowIdempotencyRecords(database: Database): void {
   allowDeadlines(database);
   database.exec(ANSWERS);
   database.pragma(`user_version = ${FORMAT.withAnswers}`);
 }
 
-/**
- * Raises the file's format version, so that earlier releases refuse it. Call it in the transaction that writes
- * the first binary value.
- */
+/** Call this in the transaction that writes the first binary value. */
 export function allowBinaryValues(database: Database): void {
   if (allowsBinaryValues(database)) return;
   if (!hasIdempotencyRecords(database)) allowIdempotencyRecords(database);
   database.pragma(`user_version = ${FORMAT.withBinaryValues}`);
 }
 
-/** Creates the table of renewed values, and raises the file's format version. */
 export function allowRenewals(database: Database): void {
   if (allowsRenewals(database)) return;
   allowBinaryValues(database);
@@ -194,10 +182,7 @@ function hasIndex(database: Database, name: string): boolean {
   return database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(name) !== undefined;
 }
 
-/**
- * Adds the index of pages, which reads the whole table once, and raises the file's format version. Call it in
- * the transaction that writes the first page.
- */
+/** Call this in the transaction that writes the first page. Building the index reads the whole table once. */
 export function allowPages(database: Database): void {
   if (hasHadPages(database)) return;
   allowGatedFormats(database, FORMAT.withPages);
@@ -224,14 +209,11 @@ export function hasIdempotencyRecords(database: Database): boolean {
   return formatOf(database) >= FORMAT.withAnswers;
 }
 
-/** Returns the file's format number: see `FORMAT`. */
 export function formatOf(database: Database): number {
   return database.pragma('user_version', { simple: true }) as number;
 }
 
-/**
- * Returns whether the file shrinks when rows are deleted (auto-vacuum). Files from earlier releases do not.
- */
+/** Returns whether the file has auto-vacuum. Files from release 0.5 or earlier do not. */
 export function givesSpaceBack(database: Database): boolean {
   return database.pragma('auto_vacuum', { simple: true }) !== 0;
 }
@@ -295,10 +277,7 @@ interface EpochRow {
   readonly end_chain: number | null;
 }
 
-/**
- * Reads the applied position and the epoch history. This takes two queries, so call it inside a transaction
- * or while nothing else writes. Otherwise the two may not match.
- */
+/** This takes two queries, so call it inside a transaction or while nothing else writes. */
 export function readAppliedState(database: Database): AppliedState {
   const applied = database
     .prepare<[], { cluster_id: string; lsn: number; chain: number }>(
@@ -326,13 +305,12 @@ export function readAppliedState(database: Database): AppliedState {
   };
 }
 
-/** Reads the applied state as plain data that can cross between threads. */
 export function readAppliedRecord(database: Database): AppliedRecord {
   const { clusterId, lsn, chain, history } = readAppliedState(database);
   return { clusterId, lsn, chain, epochs: history.epochs };
 }
 
-/** Replaces the whole epoch history. The history is small and rarely changes, so rewriting it is cheap. */
+/** The history is small and rarely changes, so rewriting it is cheap. */
 export function replaceEpochs(database: Database, epochs: readonly Epoch[]): void {
   database.exec('DELETE FROM epochs');
   const insert = database.prepare(

@@ -6,7 +6,7 @@
  */
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 const SLEEP_MS = 0.005;
-/** The writer thread sleeps after this many rows, which take about half a millisecond to write. */
+/** These rows take about half a millisecond to write. */
 const ROWS_BETWEEN_SLEEPS = 384;
 
 export class ShortSleeps {

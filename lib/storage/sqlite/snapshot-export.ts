@@ -120,13 +120,11 @@ function removeSurplus(path: string): void {
 }
 
 function vacuumInto(database: Database, path: string): void {
-  // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
+  // The copy need not survive a crash, because the next start removes leftover copies.
   database.pragma('synchronous = OFF');
   keepFewPages(database);
-  // Enable auto-vacuum for the copy, so that the copy will shrink after deletes.
-  //
-  // Skip the pragma if the source database already has auto-vacuum, because the copy inherits the setting.
-  // In that case the pragma would also write to the source, and so fail on this read-only connection.
+  // The copy inherits auto-vacuum from a source that has it. There, the pragma would also write to the
+  // source, and so fail on this read-only connection.
   if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
   // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
   database.prepare('VACUUM INTO ?').run(path);
@@ -153,8 +151,7 @@ export function removeCopy(path: string): void {
 }
 
 /**
- * Reads a snapshot's log position from the finished snapshot file. Asking the live database would be wrong,
- * because it may have applied more writes since the copy was made.
+ * Reads the position from the finished file, because the live database may have applied more writes since.
  */
 function describe(path: string): AppliedRecord {
   const copy = openReader(path);

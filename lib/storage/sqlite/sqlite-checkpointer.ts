@@ -1,6 +1,6 @@
 /**
- * Runs SQLite's checkpoints, which copy SQLite's WAL into the database file. The checkpointer has its own
- * thread and connection, so that writes can continue during a checkpoint.
+ * Runs SQLite's checkpoints, which copy SQLite's WAL into the database file. Once they are large, they get
+ * their own thread and connection, so that writes can continue meanwhile.
  *
  * A checkpoint reports the position in Shiplog's log up to which the database is durable. The steps are:
  *
@@ -28,15 +28,14 @@ import { readAppliedState } from './schema.ts';
 import type { CheckpointResult } from './store-calls.ts';
 
 /**
- * If SQLite's WAL has reached this size after a checkpoint, the store empties it. This is not a strict limit,
+ * If SQLite's WAL has reached this size after a checkpoint, the store empties it. The limit is not strict,
  * because writes continue during the checkpoint.
  */
 export const WAL_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * How many times in a row a passive checkpoint is tried. An attempt fails at once if it collides with a
- * single-row read, or with a commit that is updating the WAL index header. Such a collision is over in
- * microseconds, so an immediate retry is likely to succeed.
+ * An attempt fails at once if it collides with a single-row read, or with a commit that updates the WAL index
+ * header. That is over in microseconds, so an immediate retry is likely to succeed.
  */
 const ATTEMPTS_MAX = 10;
 

@@ -9,25 +9,18 @@ import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isOutOfSpace, systemCodeOf } from '../../env/system-error.ts';
 
-/**
- * The SQLite error codes for a file that can't be created, written or truncated. They do not say why, so the
- * cause may be a lack of space.
- */
+/** These errors do not say why a file can't be created, written or truncated, so it may lack space. */
 const CODES_WITHOUT_REASON: readonly unknown[] = [
   'SQLITE_IOERR_WRITE',
   'SQLITE_IOERR_TRUNCATE',
   'SQLITE_CANTOPEN',
 ];
 
-/**
- * The data for a test write, which shows whether the disk or the quota is exhausted. It is larger than a
- * SQLite page. So if SQLite had no space for a page, the test write fails too.
- */
+/** This is larger than a page. So if SQLite had no space for a page, the test write fails too. */
 const PROBE = Buffer.alloc(64 * 1024);
 
 /**
- * Returns the code of an error from SQLite. An exhausted disk quota is reported as `SQLITE_FULL`, like a full
- * disk.
+ * Reports an exhausted quota as `SQLITE_FULL`, like a full disk.
  * @param path the file that SQLite was writing.
  */
 export function sqliteCodeOf(error: unknown, path: string): string {
@@ -42,8 +35,7 @@ function isWithoutSpace(directory: string): boolean {
   try {
     file = openSync(path, 'w', 0o600);
     rmSync(path);
-    // Keep writing until all bytes are out. On a full disk one write may be partial, and only the next one
-    // fails.
+    // On a full disk, one write may be partial, and only the next one fails.
     for (let at = 0; at < PROBE.length;) at += writeSync(file, PROBE, at, PROBE.length - at, at);
     fsyncSync(file);
     return false;

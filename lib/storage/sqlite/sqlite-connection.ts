@@ -1,5 +1,5 @@
 /**
- * Every connection to a database is opened here, because most SQLite settings must be repeated for each one.
+ * Opens the connections to a database in use, because most SQLite settings must be repeated for each one.
  *
  * No other code in this process may open the database files, not even to read or copy them. Closing *any*
  * descriptor of a file drops all of the process's POSIX locks on that file, including SQLite's. The one
@@ -11,39 +11,27 @@ import { COMMANDS } from '../../base/installation.ts';
 import { assertSchema } from './schema.ts';
 
 /**
- * The oldest SQLite version that Shiplog accepts. Older ones can lose committed pages if a checkpoint runs
- * concurrently with writes, as it does here. See "the WAL-reset bug" on sqlite.org.
+ * Older versions can lose committed pages if a checkpoint runs concurrently with writes, as it does here. See
+ * "the WAL-reset bug" on sqlite.org.
  */
 const SQLITE_VERSION_MIN = '3.51.3';
 
-/**
- * A connection memory-maps at most this much of the database file. Mapped pages count towards the process's
- * memory, although the kernel can reclaim them.
- */
+/** Mapped pages count towards the process's memory, although the kernel can reclaim them. */
 const MAPPED_BYTES_MAX = 128 * 1024 * 1024;
 
-/**
- * The size of SQLite's page cache for a connection that reads each page only once, for example to copy the
- * database. A small page cache fits in the CPU cache, so such a scan is faster than with the usual 16 MB.
- */
 const PASSING_CACHE_KIB = 1_000;
 
 /**
- * How long a connection waits for a lock. Long waits are rare in WAL mode. They occur only while another
- * connection is closing or is recovering the database after a crash.
+ * In WAL mode, a long wait for a lock occurs only while another connection closes or recovers the database.
  */
 const BUSY_TIMEOUT_MS = 5_000;
 
-/** Opens a read-only connection. */
 export function openReader(path: string): Database {
   return open(path, { readonly: true });
 }
 
 /**
- * Opens a connection for single-row reads.
- *
- * For speed, the start of the file is memory-mapped. The price is that a disk error on a mapped page kills
- * the process instead of failing one read. That is acceptable, because clients can retry on another node.
+ * The risk of `mapBeginning` is acceptable for single-row reads, because clients can retry on another node.
  */
 export function openPointReader(path: string): Database {
   const database = openReader(path);
@@ -52,16 +40,16 @@ export function openPointReader(path: string): Database {
 }
 
 /**
- * Memory-maps the start of the file. SQLite can then read those pages without a system call or a copy. The
- * drawback: a disk error on a mapped page kills the process, instead of only failing the read.
+ * Memory-maps the start of the file, which saves a system call and a copy for each read. The price is that a
+ * disk error on a mapped page kills the process, instead of failing the read.
  */
 export function mapBeginning(database: Database): void {
   database.pragma(`mmap_size = ${MAPPED_BYTES_MAX}`);
 }
 
 /**
- * Gives the connection a small page cache (see `PASSING_CACHE_KIB`). Use it for copying or checking the whole
- * file, which then takes a fifth less time.
+ * Use this for a copy or a check, which reads each page only once. A small page cache fits in the CPU cache,
+ * so that takes a fifth less time than with the usual 16 MB.
  */
 export function keepFewPages(database: Database): void {
   database.pragma(`cache_size = -${PASSING_CACHE_KIB}`);
@@ -82,8 +70,7 @@ export function openWriter(path: string): Database {
   // - It syncs the WAL before a checkpoint copies the WAL's pages.
   // - It syncs the database file before the WAL restarts.
   database.pragma('synchronous = NORMAL');
-  // Turn automatic checkpoints off, because they would stall the commit that triggers them. The
-  // `Checkpointer` schedules all checkpoints.
+  // An automatic checkpoint would stall the commit that triggers it. `Checkpointer` schedules them all.
   database.pragma('wal_autocheckpoint = 0');
   // Keep statement journals in memory. A journal file would need a spare file descriptor. It would also go to
   // /var/tmp, which may be on a different disk that is full.

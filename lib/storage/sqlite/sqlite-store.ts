@@ -119,24 +119,20 @@ export async function rewindSqliteDatabase(path: string, { history, ...rewind }:
 export interface SqliteStoreOptions {
   /** The database file. SQLite puts `-wal` and `-shm` files beside it. */
   readonly path: string;
-  /**
-   * The store uses `clock.defer` to end each SQLite read transaction after the current event loop turn.
-   * Default: the real clock.
-   */
   readonly clock?: Pick<Clock, 'defer'>;
   /** Limits the age and number of idempotency records. Default: 24 hours and a million. */
   readonly idempotencyBounds?: IdempotencyBounds | undefined;
 }
 
 /**
- * With less free disk space than this, SQLite's WAL file is not truncated after a checkpoint. Deleting rows
- * takes space in that file. Keeping the space means that deletes still work if the disk fills up.
+ * With less free space, SQLite's WAL is not truncated after a checkpoint. Deletes need space in that file,
+ * and must still work if the disk fills up.
  */
 const WAL_KEPT_BELOW_BYTES = 256 * MIB;
 
 /**
- * As long as writes keep coming, SQLite's WAL file is not truncated after a checkpoint, unless the file has
- * reached this size. The file grows this large only if a long read blocks checkpoints.
+ * While writes keep coming, SQLite's WAL is truncated only from this size on. It grows this large only if a
+ * long read blocks checkpoints.
  */
 const WAL_REUSED_BYTES_MAX = 1024 * MIB;
 
@@ -146,7 +142,6 @@ const SMALL_CHECKPOINT_BYTES = 16 * MIB;
 /** Up to this size, the buffer that passes transactions to the writer thread is never shrunk. */
 const SHARED_BYTES_KEPT = 16 * MIB;
 
-/** The names of the worker threads that start on first use and then keep running. */
 type LastingThread = 'checkpointer' | 'lister' | 'counter' | `prefetcher ${number}`;
 
 export class SqliteStore implements Store {
@@ -164,7 +159,6 @@ export class SqliteStore implements Store {
   /** The bytes that transactions have added to SQLite's WAL since the last checkpoint began. */
   #uncheckpointedBytes = 0;
   readonly #writer: StoreThread;
-  /** The worker threads that start on first use and then keep running, by name. */
   readonly #lasting = new Map<LastingThread, Promise<StoreThread>>();
   readonly #listings = new Set<Promise<unknown>>();
   #isCheckpointed = false;
@@ -182,10 +176,7 @@ export class SqliteStore implements Store {
   #prefixSizes: PrefixSizes = new Map();
   #isApplying = false;
   #shared = new SharedArrayBuffer(0);
-  /**
-   * A counter shared with the worker threads that compute a checksum of the whole table. Incrementing it
-   * cancels their work.
-   */
+  /** Incrementing this shared counter cancels the digests that worker threads are computing. */
   readonly #digestRound = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #closed: Promise<void> | undefined;
 
@@ -203,8 +194,7 @@ export class SqliteStore implements Store {
       // Releases up to 0.32 leave this file if they crash during a vacuum.
       rmSync(`${options.path}-next`, { force: true });
       makeInPlaceFile(`${options.path}-shm`);
-      // Open the writer's connection first, because only the writer can prepare the file. It runs SQLite's
-      // recovery, and switches the file to WAL mode if the file came from a snapshot.
+      // Only the writer can prepare the file: it runs SQLite's recovery, and switches a snapshot to WAL mode.
       const opened = await writer.call('open', {
         path: options.path,
         mode: 'write',
@@ -371,8 +361,7 @@ export class SqliteStore implements Store {
    */
   #sharedBytes(bytes: number): Uint8Array {
     const { byteLength } = this.#shared;
-    // Replace the buffer if it is too small or far too large. Allocate twice the needed size, so that later
-    // transactions of similar size can reuse it.
+    // Allocate twice the size, so that later transactions of similar size can reuse the buffer.
     if (bytes > byteLength || byteLength > Math.max(8 * bytes, SHARED_BYTES_KEPT)) {
       this.#shared = new SharedArrayBuffer(2 * bytes);
     }
@@ -406,8 +395,7 @@ export class SqliteStore implements Store {
   }
 
   async #checkpoint(isUnderLoad: () => boolean): Promise<LogPoint | undefined> {
-    // The first checkpoint happens while the node starts, when the writer thread is idle. Run it in that
-    // thread, so that the checkpointer thread need not be started yet.
+    // The writer is idle while the node starts, so the first checkpoint needs no other thread.
     if (!this.#isCheckpointed) {
       this.#isCheckpointed = true;
       return await this.#writer.call('emptyWalOrSync', undefined);
@@ -418,8 +406,7 @@ export class SqliteStore implements Store {
     const { point, walBytes } = result;
     const isQuiet = point?.lsn === this.#applied.lsn;
     if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-    // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
-    // briefly, because the checkpoint above has already copied almost all pages to the database file.
+    // This blocks the writer only briefly, because the checkpoint above has copied almost all pages.
     return (await this.#emptyWal(walBytes, isUnderLoad)) ?? point;
   }
 
@@ -433,9 +420,6 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * Copies all remaining pages from SQLite's WAL into the database file, so that the WAL can be reused from
-   * its start.
-   *
    * Under load, the WAL file usually keeps its size. Truncating and regrowing it would keep the file system
    * busy, which delays the syncs that clients' writes wait for.
    */
@@ -538,8 +522,7 @@ export class SqliteStore implements Store {
       begun.resolve();
       return { lsn, chain, ...(await thread.call('digest', { currentRound, round })) };
     });
-    // If the digest fails before it has begun, both promises reject. Mark `begun` as handled, so that the
-    // caller need only handle `digest`.
+    // If the digest fails before it has begun, both promises reject. The caller need only handle `digest`.
     begun.promise.catch(() => {});
     digest.catch(begun.reject);
     return { begun: begun.promise, digest };
@@ -635,12 +618,10 @@ export class SqliteStore implements Store {
     } catch (error) {
       throw storeError(error, `can't sync ${this.#path}`);
     } finally {
-      // Close the writer thread's connection last. SQLite runs a final checkpoint when the last connection
-      // closes, and that work must not block the main thread.
+      // SQLite runs a checkpoint when the last connection closes, which must not block the main thread.
       await this.#writer.close();
       await this.#earlyFlush.close();
-      // Delete the temporary table copies of the threads that were aborted above. A thread may still have its
-      // copy open, in which case the disk space is freed when the process exits.
+      // An abandoned thread may still have its copy open. The space is then freed when the process exits.
       for (const [, path] of abandoned) removeCopy(path);
     }
   }
@@ -695,7 +676,7 @@ export class SqliteStore implements Store {
   }
 }
 
-/** A placeholder epoch for the snapshot of a new database, in which no epoch has begun yet. */
+/** Stands in for the epoch of a new database, in which none has begun yet. */
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
 
 async function* rowsOfCopy(thread: StoreThread, request: KeyedRowsRequest): AsyncGenerator<KeyedRow, void> {
@@ -711,10 +692,7 @@ async function* rowsOfCopy(thread: StoreThread, request: KeyedRowsRequest): Asyn
   }
 }
 
-/**
- * Joins batches into one request, which the writer thread applies as a single transaction. Also returns the
- * state that the table will have after that transaction.
- */
+/** Joins batches into the request for one transaction. `next` is the table's state after it. */
 function joined(
   applied: AppliedState,
   batches: readonly Batch[],

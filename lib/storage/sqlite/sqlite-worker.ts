@@ -1,7 +1,6 @@
 /**
- * A worker thread of the store. It has one connection and executes one call at a time. All of the store's
- * workers run this file: the writer, the checkpointer, and the temporary threads for exports, digests and
- * counts. They keep slow SQLite calls off the main thread.
+ * Each worker thread of the store runs this file (see sqlite-store.ts). It has one connection, and executes
+ * one call at a time.
  */
 import type { Database } from 'better-sqlite3';
 import { flushCompileCache } from 'node:module';
@@ -58,9 +57,8 @@ import { PrefixMeters } from './prefix-meters.ts';
 import type { PrefixSizes } from '../table/store.ts';
 
 /**
- * A background worker adds this number to its Unix nice value, which lowers its priority. If the worker
- * shares a core with the main thread, it gets about a tenth of the CPU time. On an idle core it runs at full
- * speed.
+ * A background worker adds this to its nice value. It then gets about a tenth of a core that it shares with
+ * the main thread, and all of an idle one.
  */
 const NICENESS = 10;
 
@@ -114,7 +112,7 @@ class SqliteWorker {
     this.#queue = this.#queue.then(handle);
   }
 
-  /** Returns the path of the file that a request works on. The default is the open database's path. */
+  /** Returns the file that a request works on. */
   pathOf(request: StoreCallMessage['request']): string {
     const { path } = (request ?? {}) as { readonly path?: string };
     return path ?? this.#database?.name ?? '';
@@ -147,15 +145,13 @@ class SqliteWorker {
   #prefetch(keys: readonly string[]): number {
     const startedMs = performance.now();
     const blocksReadBefore = process.resourceUsage().fsRead;
-    // The query's result is not needed. `length` makes SQLite read each value in full, which loads all of its
-    // pages into memory.
+    // `length` makes SQLite read each value in full, which loads all of its pages.
     this.#databaseOrThrow()
       .prepare(
         'SELECT sum(length(kv.value)) FROM json_each(?) AS wanted CROSS JOIN kv ON kv.key = wanted.value',
       )
       .get(JSON.stringify(keys));
-    // If the process read nothing from the disk, the rows were in memory already, so report 0 ms. The
-    // measured time would mislead: it can be long just because this thread had to wait for a CPU.
+    // If nothing was read from the disk, the time would mislead: this thread may just have waited for a CPU.
     return process.resourceUsage().fsRead === blocksReadBefore ? 0 : performance.now() - startedMs;
   }
 
@@ -204,8 +200,7 @@ class SqliteWorker {
 
   #pin(): { readonly lsn: number; readonly chain: number } {
     const database = this.#databaseOrThrow();
-    // Open a read transaction and read from it at once. SQLite takes a transaction's snapshot at the first
-    // read, not at BEGIN.
+    // SQLite takes a transaction's snapshot at the first read, not at BEGIN.
     database.exec('BEGIN');
     const { lsn, chain } = readAppliedState(database);
     return { lsn, chain };
@@ -277,10 +272,8 @@ port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
 });
 
 /**
- * Lowers this worker thread's priority, so that the main thread can answer clients first.
- *
- * Reads do not suffer if this slows the writer thread down. Until SQLite has applied a write, reads get it
- * from memory.
+ * Lets the main thread answer clients first. A slower writer does not hurt reads, which find unapplied writes
+ * in memory.
  */
 function lowerPriority(): void {
   // Only Linux sets the priority per thread. On other systems the call would slow down the whole process.
@@ -313,10 +306,8 @@ function tableBytesOf(database: Database): number {
 }
 
 function freeBytesAfterCheckpoint(database: Database): number {
-  // Subtract the bytes that the next checkpoint will add to the database file.
-  //
-  // Measure that growth first and the free space second. If a checkpoint runs between the two measurements,
-  // the result is too low, which is safe. In the opposite order, the result could be too high.
+  // Measure the growth first and the free space second. A checkpoint in between then makes the result too
+  // low, which is safe.
   const growthBytes = bytesLacking(database.name, tableBytesOf(database));
   return freeBytesBeside(database.name) - growthBytes;
 }

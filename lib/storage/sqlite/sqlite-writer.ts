@@ -1,4 +1,4 @@
-/** The one place that changes rows. Runs in the store's writer thread. */
+/** Changes the rows of an open store. Runs in its writer thread. */
 import type { Database, Statement } from 'better-sqlite3';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import { assert, messageOf } from '../../base/errors.ts';
@@ -32,25 +32,19 @@ import { RowUpserts } from './row-upserts.ts';
 import { PrefixMeters } from './prefix-meters.ts';
 import { changeRenewedValues } from './renewed-table.ts';
 
-/**
- * How long `emptyWal` waits for readers before it gives up. Single-row reads finish well within this time. A
- * long reader, such as an export, does not.
- */
+/** `emptyWal` waits this long for readers. That suffices for single-row reads, but not for an export. */
 const EMPTYING_WAIT_MS = 100;
 
 /** One SQL statement looks up this many keys, which saves most of the overhead of calling SQLite. */
 const KEYS_PER_LOOKUP = 32;
 
 /**
- * A transaction's keys are sorted only if the table has more rows than this. The key index of a smaller table
- * fits into the page cache, so sorting would gain nothing.
+ * Up to this size, the key index fits into the page cache, so sorting a transaction's keys would gain
+ * nothing.
  */
 const UNSORTED_ROWS_MAX = 250_000;
 
-/**
- * A full table scan runs in slices, so that it never delays a transaction by more than a few milliseconds. A
- * slice ends after this many rows, or after about `SLICE_LENGTH_MAX` characters.
- */
+/** A table scan runs in slices, so that it delays a transaction by only a few milliseconds. */
 const SLICE_ROWS_MAX = 4096;
 const SLICE_LENGTH_MAX = 1024 * 1024;
 
@@ -120,9 +114,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Applies the request's operations in one atomic transaction. The same transaction updates the stored log
-   * position and epoch history.
-   * @returns the checksum of all rows afterwards, or null if it is not known yet.
+   * Applies the operations, the position and the epoch history in one transaction.
+   * @returns the rolling digest afterwards, or null if it is not known yet.
    */
   apply(request: ApplyRequest): string | null {
     if (this.#owesSpace) this.#giveSomeSpaceBack();
@@ -182,10 +175,10 @@ export class SqliteWriter {
       const isShorter = this.#hadSpaceTo(() =>
         this.#database.exec(`PRAGMA incremental_vacuum(${PAGES_PER_STEP})`),
       );
-      // Try a checkpoint, so that the next step can reuse the space in SQLite's WAL. Try even if the previous
-      // checkpoint ran out of space, because the shrunken database has fewer pages to write.
+      // The next step can then reuse the space in SQLite's WAL. Try even if the previous checkpoint ran out
+      // of space, because the shrunken database has fewer pages to write.
       const isEmptied = this.#hadSpaceTo(() => this.emptyWal({ keepsSize: true }));
-      // If both the shrinking and the checkpoint ran out of space, give up until the next transaction.
+      // The next transaction tries again.
       if (!isShorter && !isEmptied) return;
     }
     this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
@@ -229,9 +222,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Reads and checksums the next slice of rows in the full table scan. No read transaction stays open between
-   * calls, so the scan does not block checkpoints.
-   * @returns the scan's result, or undefined if more rows remain.
+   * Implements `Store.checkRows`. No read transaction stays open between calls, so the scan does not block
+   * checkpoints.
    */
   checkRows(): RowsCheck | undefined {
     if (this.#scannedRows === 0) this.#hints.growTo(this.#lastRowId.get() ?? 0);
@@ -273,11 +265,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Checkpoints SQLite's WAL at startup, and returns the log position up to which the database is durable.
-   *
-   * If the checkpoint fails on a full disk, this method still returns the position. The data is durable
-   * anyway, because a checkpoint syncs the WAL before it copies any page. The caller can then free space by
-   * deleting the log segments before that position.
+   * Like `emptyWal`, but returns the position even on a full disk. The data is durable anyway, because a
+   * checkpoint syncs the WAL before it copies any page. A starting node can then free space by deleting the
+   * log before that position.
    */
   emptyWalOrSync(): LogPoint | undefined {
     try {
@@ -290,8 +280,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Updates the applied position in the database. Asserts that the request starts exactly at the stored
-   * position, so that no batch is skipped or applied twice (as happened in etcd#17247).
+   * Asserts that the request starts at the stored position, so that no batch is skipped or applied twice (as
+   * happened in etcd#17247).
    */
   #advanceTo({ after, end }: ApplyRequest): void {
     const { changes } = this.#advance.run(end.lsn, end.chain, after.lsn, after.chain);
@@ -319,16 +309,14 @@ export class SqliteWriter {
     if (hasPage) allowPages(this.#database);
     this.#records.write(idempotencyRecordsIn(bytes, after.lsn + 1), wallMs, this.#sleeps);
     const lastRowId = this.#lastRowId.get() ?? 0;
-    // For a large table, sort the keys first. Each page of the key index is then read and written only once,
-    // however small the page cache is.
+    // With sorted keys, each page of the key index is read and written only once, however small the cache is.
     if (lastRowId + last.count > UNSORTED_ROWS_MAX) last.sortByKey();
     const keys = Array.from({ length: last.count }, (_, entry) => last.keyAt(entry));
-    // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
+    // Stands for the row id of a new key. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
-    // A background scan checksums the rows in row id order. The id of a new row must be higher than the last
-    // scanned id, or the scan would miss the row. The last scanned id can exceed `lastRowId`, because rows
-    // may have been deleted after the scan read them.
+    // A new row's id must exceed the last scanned one, or the digest's scan would miss the row. That id can
+    // be above `lastRowId`, because rows may have been deleted after the scan read them.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     this.deadlines = [];
     let hasBinaryValue = false;
@@ -390,8 +378,8 @@ export class SqliteWriter {
 }
 
 /**
- * Returns an operation's value in the form that is cheapest to store. A short text becomes a string. A long
- * one stays UTF-8 bytes, which saves converting it to a string and back. A binary value always stays bytes.
+ * Returns the value in the form that is cheapest to store. A long text stays UTF-8 bytes, which saves
+ * converting it to a string and back.
  */
 function writtenValueOf(bytes: Buffer, { valueStart, end, isBinary }: OperationCursor): string | Buffer {
   return isBinary || (end - valueStart > SHORT_TEXT_BYTES_MAX && isText(bytes, valueStart, end))
@@ -402,14 +390,12 @@ function writtenValueOf(bytes: Buffer, { valueStart, end, isBinary }: OperationC
 /** Returns the indexes of `rowIds` sorted by row id, so that rows on the same page are written together. */
 function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const count = rowIds.length;
-  // Sorting plain numbers is three times as fast as sorting with a comparison function. So the code below
-  // packs each row id and its array index into one number. Use a comparison function only if the packed
-  // numbers would be too large.
+  // Sorting plain numbers is three times as fast as with a comparison function. So each row id is packed with
+  // its index into one number, if that fits.
   if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
     return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
   }
   const order = rowIds.map((rowId, entry) => rowId * count + entry).sort();
-  // Unpack each array index: it is the packed number modulo `count`. For a negative row id, `%` can give a
-  // negative result, so correct that. Shiplog never creates such ids, but another program may have.
+  // `%` can be negative for a negative row id. Shiplog never creates such ids, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
 }

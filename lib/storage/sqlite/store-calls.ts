@@ -10,57 +10,41 @@ import type { AppliedRecord } from './applied-record.ts';
 import type { RowTuple } from './row-columns.ts';
 import type { ScanName } from '../table/scans.ts';
 
-/**
- * A worker sends at most this many rows to the main thread in one message. It sends fewer once their keys and
- * values total `PAGE_LENGTH_MAX` characters.
- */
+/** A page of rows ends at this many rows, or once its keys and values have `PAGE_LENGTH_MAX` characters. */
 export const PAGE_ROWS_MAX = 1_000;
 export const PAGE_LENGTH_MAX = 1024 * 1024;
 
 export interface StoreCalls {
   /** Opens the thread's connection. Only the calls that end in `File` work without it. */
   readonly open: { readonly request: OpenRequest; readonly result: OpenedTable };
-  /** Applies one transaction. Only the writer thread takes this call. */
+  /** Only the writer thread takes this call. */
   readonly apply: { readonly request: ApplyRequest; readonly result: ApplyResult };
-  /**
-   * Checks the next few rows in the writer thread's scan of the whole table. Returns the scan's result, or
-   * undefined if the scan is not complete yet.
-   */
+  /** Implements `Store.checkRows` in the writer thread. */
   readonly checkRows: { readonly request: undefined; readonly result: RowsCheck | undefined };
   /** Finishes a checkpoint and empties the WAL, in the writer thread. */
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
-  /** Empties SQLite's WAL, like `emptyWal`. If the disk is too full for that, syncs the WAL instead. */
+  /** See `SqliteWriter.emptyWalOrSync`. */
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
   readonly checkpointBeforeClose: { readonly request: undefined; readonly result: void };
   /** Implements `Store.vacuum` in the writer thread. */
   readonly vacuum: { readonly request: undefined; readonly result: undefined };
-  /**
-   * Runs a checkpoint in SQLite's PASSIVE mode, which waits for no reader or writer. Only the checkpointer
-   * thread takes this call.
-   */
+  /** Runs a checkpoint in SQLite's PASSIVE mode, which waits for no reader or writer. */
   readonly checkpoint: { readonly request: undefined; readonly result: CheckpointResult };
   readonly exportSnapshot: { readonly request: { readonly path: string }; readonly result: ExportResult };
   /** Returns the SHA-256, in hex, of a database file that this process does not have open. */
   readonly digestFile: { readonly request: { readonly path: string }; readonly result: string };
-  /**
-   * Opens a read transaction and leaves it open. All later `digest` and `rowsAfter` calls to this thread see
-   * the table as it was when the transaction began.
-   */
+  /** Opens a read transaction, whose state all later `digest` and `rowsAfter` calls to this thread see. */
   readonly pin: { readonly request: undefined; readonly result: LogPoint };
   readonly digest: {
     readonly request: DigestRequest;
     readonly result: { readonly rowCount: number; readonly sha256: string };
   };
-  /**
-   * Reads one page of rows, in row id order. Call `pin` first, so that all pages show the table at the same
-   * moment.
-   */
+  /** Reads one page of rows, in row id order. Call `pin` first. */
   readonly rowsAfter: { readonly request: RowsRequest; readonly result: RowsPage };
   /** Sorts the table's rows into a copy. The thread then closes its connection, and takes only `rowsByKey`. */
   readonly copyTable: { readonly request: CopyRequest; readonly result: CopiedTable };
   /** Reads the next page of a table copy, in key order. */
   readonly rowsByKey: { readonly request: KeyedRowsRequest; readonly result: KeyedRowsPage };
-  /** Calls `runScan`. */
   readonly scan: {
     readonly request: { readonly name: ScanName; readonly request: unknown };
     readonly result: unknown;
@@ -74,7 +58,7 @@ export interface StoreCalls {
    * nothing had to be read from the disk.
    */
   readonly prefetch: { readonly request: { readonly keys: readonly string[] }; readonly result: number };
-  /** Checks a database file before it is used, such as a downloaded snapshot. Works without `open`. */
+  /** Checks a file, such as a downloaded snapshot, before it is used. */
   readonly verifyFile: {
     readonly request: { readonly path: string; readonly check: FileCheck };
     readonly result: AppliedRecord;
@@ -103,12 +87,8 @@ export type StoreCallName = keyof StoreCalls;
 export interface OpenRequest {
   readonly path: string;
   readonly mode: 'write' | 'read';
-  /**
-   * Shared memory for `RowHints`, a cache of each key's row id. The writer thread fills it during table
-   * scans.
-   */
+  /** The shared memory of `RowHints`. */
   readonly hints?: SharedArrayBuffer;
-  /** The maximum age and number of idempotency records. The writer thread removes the excess records. */
   readonly idempotencyBounds?: IdempotencyBounds;
 }
 
@@ -119,17 +99,13 @@ export interface OpenedTable extends AppliedRecord {
   readonly freeBytes: number;
 }
 
-/**
- * Asks the writer thread to apply operations from the log in one SQLite transaction. The operations are in
- * shared memory, so they cross to that thread without a copy.
- */
+/** The operations are in shared memory, so they cross to the writer thread without a copy. */
 export interface ApplyRequest {
   /** The log position that the database must be at before this transaction. */
   readonly after: LogPoint;
   readonly end: LogPoint;
   /**
-   * The transaction's operations, encoded by operation-codec.ts. The main thread must not change these bytes
-   * until the writer thread has replied.
+   * Encoded by operation-codec.ts. The main thread must not change these bytes until the writer has replied.
    */
   readonly payload: Uint8Array;
   /** The timestamp of the last operation, by the primary's clock. */
@@ -141,8 +117,8 @@ export interface ApplyRequest {
 
 export interface EmptyWalRequest {
   /**
-   * If true, the WAL file keeps its size, and SQLite overwrites it from the beginning. The next transaction
-   * then needs no new disk space, which lets deletes succeed on a nearly full disk.
+   * If true, SQLite overwrites the WAL file from its beginning. The next transaction then needs no new disk
+   * space, which lets deletes succeed on a nearly full disk.
    */
   readonly keepsSize: boolean;
 }
@@ -155,7 +131,7 @@ export interface ApplyResult {
   readonly prefixSizes: PrefixSizes;
   /** The number of bytes that the transaction added to SQLite's WAL. */
   readonly writtenBytes: number;
-  /** The checksum of all rows after the transaction. Null until the first full table scan has finished. */
+  /** The rolling digest after the transaction. Null until the first scan of the table has finished. */
   readonly digest: string | null;
   /** The disk space that will be free after the next checkpoint. */
   readonly freeBytes: number;
@@ -178,16 +154,12 @@ export interface ExportResult extends AppliedRecord {
 }
 
 export interface DigestRequest {
-  /**
-   * A counter in shared memory for cancelling this computation of the table's checksum. The worker stops as
-   * soon as the counter differs from `round`. To cancel, the main thread increments it.
-   */
+  /** A counter in shared memory. The worker gives up as soon as it differs from `round`. */
   readonly currentRound: Int32Array;
   readonly round: number;
 }
 
 export interface RowsRequest {
-  /** Only rows that were last written after this LSN are returned. */
   readonly afterLsn: number;
   /** The last row id of the previous page, or 0 for the first page. */
   readonly afterRowId: number;
@@ -235,7 +207,6 @@ export const CLOSE_MESSAGE = 'close';
 export type StoreReplyMessage =
   | { readonly id: number; readonly outcome: 'done'; readonly result: unknown }
   /**
-   * A failed call. Error classes can't cross between threads, so `code` carries the error code from SQLite,
-   * Node.js or Shiplog.
+   * Error classes can't cross between threads, so `code` carries the code from SQLite, Node.js or Shiplog.
    */
   | { readonly id: number; readonly outcome: 'failed'; readonly code: string; readonly message: string };

@@ -23,7 +23,7 @@ export class StoreThread {
   readonly #pending = new Map<number, PendingCall>();
   #exited: Promise<void>;
   #lastId = 0;
-  /** The error with which new calls are rejected, once the thread is closed or has crashed. */
+  /** Rejects new calls, once the thread is closed or has crashed. */
   #ended: Error | undefined;
 
   /**
@@ -35,8 +35,8 @@ export class StoreThread {
     this.#worker = new Worker(join(import.meta.dirname, `sqlite-worker${extname(import.meta.filename)}`), {
       name: `store ${name}`,
       workerData: { isAwaited } satisfies StoreThreadData,
-      // The thread does not inherit the flags of a program that embeds the node. A flag such as
-      // --input-type or --import could keep the thread from starting.
+      // A flag of a program that embeds the node, such as --input-type or --import, could keep the thread
+      // from starting.
       execArgv: [],
     });
     this.#worker.on('message', (reply: StoreReplyMessage) => this.#settle(reply));
@@ -52,7 +52,6 @@ export class StoreThread {
   }
 
   /**
-   * Sends a call to the worker thread, and resolves with its result.
    * @throws DiskFullError if the disk is full. The call may then be retried.
    * @throws ShiplogError for any other failure.
    */
@@ -106,7 +105,6 @@ export class StoreThread {
   }
 }
 
-/** Converts an error code from SQLite or a worker thread into a Shiplog error. */
 export function errorOf(code: string, message: string, cause?: unknown): Error {
   if (isOutOfSpaceCode(code)) return new DiskFullError(`SQLite found no space: ${message}`, { cause });
   if (isErrorCode(code)) return new ShiplogError(code, message, { cause });
@@ -114,8 +112,7 @@ export function errorOf(code: string, message: string, cause?: unknown): Error {
 }
 
 /**
- * Returns true if an error code means that the disk is full. `SQLITE_IOERR_SHMSIZE` counts too: it means that
- * SQLite could not extend its `-shm` file, almost always for lack of space.
+ * `SQLITE_IOERR_SHMSIZE` means that SQLite could not extend its `-shm` file, almost always for lack of space.
  */
 function isOutOfSpaceCode(code: string): boolean {
   return code === 'SQLITE_FULL' || code === 'SQLITE_IOERR_SHMSIZE' || code === 'ENOSPC' || code === 'EDQUOT';

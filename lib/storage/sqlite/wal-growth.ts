@@ -6,7 +6,7 @@ interface WalPages {
   readonly checkpointed: number;
 }
 
-/** Runs a transaction, and returns its result with the number of bytes that it added to SQLite's WAL. */
+/** `writtenBytes` is what the transaction added to SQLite's WAL. */
 export function measureWalGrowth<Result>(
   database: Database,
   transaction: () => Result,

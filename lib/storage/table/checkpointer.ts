@@ -26,12 +26,8 @@ export interface CheckpointerOptions {
   readonly uncheckpointedBytes: () => number;
   /** Returns whether many writes are waiting for the store's next transaction. Default: false. */
   readonly isUnderLoad?: () => boolean;
-  /** Returns the free disk space. */
   readonly freeBytes: () => Promise<number>;
-  /**
-   * A checkpoint is due after this many applied operations. It is due earlier if the log since the last
-   * checkpoint reaches half of `LIMITS.uncheckpointedBytesMax`.
-   */
+  /** A checkpoint is due after this many applied operations. */
   readonly operations: number;
   /** A checkpoint is also due after this time, if anything was applied. */
   readonly intervalMs: number;
@@ -40,10 +36,7 @@ export interface CheckpointerOptions {
   readonly onFailed: (error: unknown) => void;
 }
 
-/**
- * A checkpoint that could not finish is retried after this time. A long reader, such as a snapshot export,
- * can block a checkpoint.
- */
+/** A checkpoint that a long reader or a full disk has prevented is retried after this time. */
 const RETRY_MS = 200;
 
 export class Checkpointer implements Backlog {
@@ -60,11 +53,11 @@ export class Checkpointer implements Backlog {
    * may then grow beyond its normal size limit, so that writes can continue.
    */
   #isHeldUp = false;
-  /** Wakes the commits that wait in `waitForCapacity`, so that they check the log's size again. */
+  /** Wakes the commits that wait in `waitForCapacity`. */
   readonly #progress = new Broadcast();
   /**
-   * The error of the last checkpoint that failed on a full disk. Commits that were waiting for that
-   * checkpoint fail with this error. Commits that arrive later wait for another attempt.
+   * The last checkpoint's failure on a full disk. The commits that were waiting for it fail with this error.
+   * Later ones wait for another attempt.
    */
   #lastRefusal: ShiplogError | undefined;
 
@@ -80,10 +73,7 @@ export class Checkpointer implements Backlog {
   /** Starts a checkpoint if one is due. Call it after every transaction of the store. */
   noteApplied(): void {
     const { store, operations, uncheckpointedBytes } = this.#options;
-    // A checkpoint is due in two cases:
-    // - Enough operations have been applied since the last one.
-    // - The log is halfway to its size limit. Starting this early lets the checkpoint finish before writes
-    //   have to wait.
+    // Starting halfway to the log's limit lets the checkpoint finish before writes have to wait.
     if (
       store.applied.lsn - this.#checkpointedLsn >= operations ||
       uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2
@@ -119,7 +109,6 @@ export class Checkpointer implements Backlog {
     return bytesMax - this.#options.uncheckpointedBytes();
   }
 
-  /** True if the log since the last checkpoint is more than halfway to its current size limit. */
   get isHalfFull(): boolean {
     return this.headroomBytes < this.#options.uncheckpointedBytes();
   }
@@ -154,8 +143,7 @@ export class Checkpointer implements Backlog {
       this.#checkpointedLsn = point.lsn;
       this.#options.onCheckpointed(point);
     }
-    // Wake the waiting commits only if the checkpoint made progress or the log has room again. Otherwise each
-    // woken commit would request another checkpoint at once, in a busy loop.
+    // Without progress, each woken commit would request another checkpoint at once, in a busy loop.
     if (isFurther || this.hasCapacity) this.#progress.fire();
     this.#noteForeignReader();
     this.#schedule(point === undefined ? RETRY_MS : this.#options.intervalMs);
@@ -170,22 +158,17 @@ export class Checkpointer implements Backlog {
     this.#readerWarning.note(FOREIGN_LOCKS.read, { whatToDo: FOREIGN_LOCK_REMEDY });
   }
 
-  /**
-   * Runs one checkpoint, and returns the log position up to which SQLite is durable. Returns undefined if a
-   * long read or a full disk prevented the checkpoint.
-   */
+  /** Returns the position up to which SQLite is durable, or undefined after a long read or on a full disk. */
   async #checkpoint(): Promise<LogPoint | undefined> {
     const { store, uncheckpointedBytes, freeBytes } = this.#options;
     try {
       const point = await store.checkpoint(this.#options.isUnderLoad);
       this.#diskFullWarning.end();
-      // If a long-running read has blocked the checkpoint, raise the log's size limit so that writes can
-      // continue. Keep the normal limit if disk space is low, because the reader may be copying the table and
-      // need the space.
+      // Keep the normal limit if disk space is low, because the reader may be copying the table and need the
+      // space.
       this.#isHeldUp = point === undefined && (await freeBytes()) >= LIMITS.diskFreeBytesMin;
-      // Computing a checksum of the whole table blocks checkpoints, and without checkpoints the log grows. At
-      // the log's size limit, writes could stall for minutes. So cancel such computations when the log is
-      // halfway to that limit. They can be requested again later.
+      // A digest blocks checkpoints, and at the log's limit writes could stall for minutes. So cancel the
+      // digests halfway to that limit. They can be requested again later.
       if (point === undefined && uncheckpointedBytes() > LIMITS.uncheckpointedBytesMax / 2) {
         store.endDigests();
       }
@@ -193,11 +176,9 @@ export class Checkpointer implements Backlog {
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#diskFullWarning.note(error);
-      // The disk is full, so go back to the log's normal size limit. A larger log would use up the space that
-      // the next checkpoint needs.
+      // A larger log would use up the space that the next checkpoint needs.
       this.#isHeldUp = false;
-      // On a full disk, commits should fail at once instead of being slowed down. Writes are throttled in
-      // proportion to how long a checkpoint takes, so record a duration of 0 to turn that off.
+      // Commits should now fail at once instead of being slowed down. A duration of 0 turns the throttle off.
       this.#stepTimer.finish(0);
       this.#lastRefusal = new ShiplogError(
         'disk-full',

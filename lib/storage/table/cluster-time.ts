@@ -23,17 +23,14 @@ export interface ClusterTimeOptions {
 }
 
 /**
- * The rate at which a replica corrects its clock (0.05 is 5 %). If the replica's clock is ahead of the
- * primary's, it runs this much slower until the gap has closed. The rate must exceed `CORRECTION_RATE`, because
- * the primary may be slowing its own clock by that much.
+ * A replica that is ahead of the primary runs this much slower until the gap has closed. The rate must exceed
+ * `CORRECTION_RATE`, because the primary may be slowing its own clock by that much.
  */
 const REPLICA_SHARE = 0.05;
 /**
- * If a replica's clock is at least this far ahead of the time in a heartbeat, the clock is set back at once.
- *
- * A smaller gap may just mean that the heartbeat was delayed. But no heartbeat is delayed this long, because
- * the connection would time out first. So the replica's clock must be wrong. This can happen to a former
- * primary that was cut off from the cluster.
+ * A replica that is this far ahead of a heartbeat sets its clock back at once. No heartbeat is delayed this
+ * long, because the connection would time out first. So the clock must be wrong, as on a former primary that
+ * was cut off.
  */
 const LATE_MS_MAX = 15_000;
 
@@ -44,16 +41,13 @@ export class ClusterTime {
   #ms: number;
   /** The monotonic time at which `#ms` was last updated. */
   #atMs: number;
-  /**
-   * How far this replica's clock is ahead of the primary's. Each heartbeat updates the value. Between
-   * heartbeats the value shrinks, because the replica runs its clock slower.
-   */
+  /** How far this replica's clock is ahead of the primary's. It shrinks between heartbeats. */
   #aheadMs = 0;
   /** Where the time comes from. A node that has led counts as having it from the primary. */
   #source: 'own-clock' | 'peer' | 'primary' = 'own-clock';
   /**
-   * After the machine wakes from sleep, old heartbeats may still be waiting in a socket. So no heartbeat may
-   * set the clock back until this monotonic time.
+   * After a suspend, old heartbeats may still wait in a socket. Until this monotonic time, none may set the
+   * clock back, which would revive expired keys.
    */
   #wakingUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -72,8 +66,8 @@ export class ClusterTime {
   }
 
   /**
-   * Whether this node knows cluster time. Until the node has heard it from another node or has become the primary,
-   * it only guesses the time from its own clock.
+   * False while this node only guesses the time from its own clock: it has neither heard it nor been the
+   * primary.
    */
   get isKnown(): boolean {
     return this.#source !== 'own-clock';
@@ -103,14 +97,11 @@ export class ClusterTime {
   syncTo(primaryMs: number): void {
     this.#advance();
     const isOwnGuess = this.#source !== 'primary';
-    // Just after the machine wakes from sleep, it may read an old heartbeat that waited in a socket. Do not
-    // let such a heartbeat set the clock back, which would revive expired keys.
     const isWaking = this.#atMs < this.#wakingUntilMs;
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
     this.#source = 'primary';
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
-    // If this node's clock is only a little ahead of the time in the heartbeat, the heartbeat may just be
-    // late. So do not set the clock back. Instead, `#advance` slows the clock down until the gap has closed.
+    // The heartbeat may just be late, so `#advance` slows the clock down instead.
     if (!isOwnGuess && this.#aheadMs > 0 && this.#aheadMs < LATE_MS_MAX) return;
     this.#ms = primaryMs;
     this.#aheadMs = 0;

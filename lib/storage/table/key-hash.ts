@@ -1,6 +1,6 @@
 /**
- * Hashes the bytes of a key with FNV-1a. The result has 31 bits, so V8 can hold it without allocating. A
- * collision is harmless: it only slows a lookup down.
+ * FNV-1a with 31 bits, so that V8 can hold the result without allocating. A collision only slows a lookup
+ * down.
  */
 export function hashOfKey(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;

@@ -31,8 +31,7 @@ const BYTES_AT_FIRST = 64 * KIB;
 /** A buffer doubles only up to this size, which holds `BUFFER_BYTES` and the batch that goes beyond them. */
 const FULL_BYTES = BUFFER_BYTES + 512 * KIB;
 /**
- * The size of the bitmap of pending request ids. The bitmap lets a lookup reject most unknown ids without
- * reading the hash index. The bitmap is faster than the index, because it fits into the processor's cache.
+ * The bitmap rejects most unknown request ids faster than the hash index, because it fits into the CPU cache.
  */
 const ID_BITMAP_BYTES = 32 * KIB;
 
@@ -57,10 +56,7 @@ export class PendingRows {
   #length = 0;
   #slots = new Uint32Array(SLOTS_AT_FIRST * SLOT_WORDS);
   #usedSlots = 0;
-  /**
-   * A Bloom-style filter of the request ids that have an idempotency record in this buffer. It is allocated
-   * when the first such record is added.
-   */
+  /** Allocated with the buffer's first idempotency record. */
   #idBitmap: RequestIdBitmap | undefined;
   #keys: PendingKeys | undefined;
   #batches: PendingBatch[] = [];
@@ -177,10 +173,7 @@ export class PendingRows {
     }
   }
 
-  /**
-   * Returns the pending idempotency record of a request, if there is one.
-   * @param requestId 16 bytes.
-   */
+  /** @param requestId 16 bytes. */
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
     if (this.#idBitmap?.mayHave(requestId) !== true) return undefined;
     const slot = this.#slotOf(
@@ -264,9 +257,8 @@ export class PendingRows {
   }
 
   /**
-   * Looks a key up in the hash index.
-   * - If the key is there, returns its slot. As a side effect, `#found` points at the key's last operation.
-   * - If not, returns the free slot where the key belongs.
+   * Returns the key's slot, and points `#found` at its last operation. For an unknown key, returns the free
+   * slot where it belongs.
    * @param isRequestId true to look for an idempotency record instead of a row.
    */
   #slotOf(source: Uint8Array, start: number, end: number, hash: number, isRequestId: boolean): number {

@@ -7,9 +7,8 @@ import { REQUEST_ID_BYTES } from '../../protocol/operation-codec.ts';
 export class RequestIdBitmap {
   readonly #bits: Uint8Array;
   /**
-   * Whether the bitmap holds a random id, which is an id that does not end in a count (see `endsInCount`).
-   * If the bitmap holds none, a lookup of a random id need not read the bits. Reading them is slow, because
-   * they are rarely in the processor's cache.
+   * Whether any added id is random (see `endsInCount`). If none is, a lookup of a random id need not read the
+   * bits, which are rarely in the CPU cache.
    */
   #hasRandomIds = false;
 
@@ -25,7 +24,6 @@ export class RequestIdBitmap {
     this.#hasRandomIds ||= !endsInCount(bytes, start);
   }
 
-  /** Returns false if the id was certainly never added. */
   mayHave(requestId: Buffer): boolean {
     if (!this.#hasRandomIds && !endsInCount(requestId, 0)) return false;
     const hash = shortHashOfId(requestId, 0);
@@ -50,10 +48,7 @@ function shortHashOfId(bytes: Buffer, start: number): number {
   return threeBytesAt(bytes, start) ^ threeBytesAt(bytes, start + REQUEST_ID_BYTES - 3);
 }
 
-/**
- * Returns whether a request id ends in a count, which means that its last six bytes hold a number below 2³².
- * An id that ends in a hash rarely passes this test.
- */
+/** Returns whether the id's last six bytes hold a number below 2³². Those of a random id rarely do. */
 function endsInCount(bytes: Buffer, start: number): boolean {
   return bytes[start + REQUEST_ID_BYTES - 6] === 0 && bytes[start + REQUEST_ID_BYTES - 5] === 0;
 }

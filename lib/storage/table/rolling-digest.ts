@@ -1,30 +1,22 @@
 /**
- * The digest is a checksum of the whole table that is cheap to keep up to date. Each row is hashed to a
- * number (`digestOfRow`), and the table's digest is the sum of these numbers. A write subtracts the row's old
- * number and adds the new one. Equal tables have equal digests. Different tables collide once in four billion
- * times.
+ * A checksum of the whole table that is cheap to keep up to date. It is the sum of the rows' hashes
+ * (`digestOfRow`), so a write subtracts the row's old hash and adds the new one. Different tables collide
+ * once in four billion times.
  *
- * The digest is kept in memory only, so a scan of the table computes it after each start. That first scan has
- * nothing to compare with, so it can't tell whether rows were changed while the node was stopped. Only a
- * comparison with the primary's digest reveals such changes.
- *
- * Later scans compute the sum again. If it differs from the digest, another program or the disk has changed
- * rows.
+ * The digest is kept in memory only, so a scan of the table computes it after each start. That scan can't
+ * tell whether rows were changed while the node was stopped. Only a comparison with the primary's digest can.
+ * If a later scan's sum differs from the digest, another program or the disk has changed rows.
  *
  * Writes continue during a scan. If the scan has already read the written row, the write corrects the scan's
  * sum. Otherwise the scan will read the new content anyway.
  *
- * Two alternatives were rejected:
- * - Storing each row's number in a column. An older release would write rows without updating the column.
- * - Hashing the stream of changes instead of the rows. A scan of the table could not verify that hash.
+ * The hashes are not stored in a column, because an older release would write rows without updating it. They
+ * are of rows and not of the stream of changes, because a scan could not verify the latter.
  *
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
  * restarts.
  */
-/**
- * Sums of row digests are taken modulo this value. Adding a transaction's changes to a sum then never exceeds
- * JavaScript's safe integers.
- */
+/** With this modulus, adding a transaction's changes to a sum never exceeds JavaScript's safe integers. */
 const SUM_MODULUS = 2 ** 48;
 
 export function addDigests(sum: number, change: number): number {
@@ -37,7 +29,7 @@ export function formatDigest(sum: number): string {
 }
 
 export interface DigestSums {
-  /** The sum of the digests of all rows. Undefined until the first full scan of the table has finished. */
+  /** Undefined until the first scan has finished. */
   readonly all: number | undefined;
   readonly scanned: number;
 }
@@ -60,21 +52,18 @@ export class RollingDigest {
     return this.#scannedRowId;
   }
 
-  /** The sum of all committed row digests, in hexadecimal. Null until the first full scan has finished. */
+  /** The committed digest in hex. Null until the first scan has finished. */
   get text(): string | null {
     return this.#sums.all === undefined ? null : formatDigest(this.#sums.all);
   }
 
   /**
-   * Records how a write changes the table's digest. This method may have to read the old row, so call it
-   * before the row is written.
+   * Call this before the row is written, because it may have to read the old row.
    * @param digest the digest of the new row, or 0 for a delete.
    */
   note(rowId: number, digest: number, isNew: boolean): void {
     const isScanned = rowId <= this.#scannedRowId;
-    // After a start, the first table scan builds the digest. Ignore the change if that scan has not reached
-    // this row yet. The row's old content was never added to the digest, and the scan will add the new
-    // content.
+    // The first scan has not added this row's old content, and will add the new one.
     if (this.#sums.all === undefined && !isScanned) return;
     const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
     this.#allChange += change;
@@ -82,7 +71,7 @@ export class RollingDigest {
     this.#remembered.set(rowId, digest);
   }
 
-  /** Adds the recorded row changes to the digest. Call it after their transaction has committed. */
+  /** Call this after the transaction has committed. */
   settle(): void {
     const { all, scanned } = this.#sums;
     this.#sums = {
@@ -93,25 +82,21 @@ export class RollingDigest {
     this.#scannedChange = 0;
   }
 
-  /** Discards the uncommitted changes to the table's digest. Call it after a rollback. */
+  /** Call this after a rollback. */
   forget(): void {
     this.#allChange = 0;
     this.#scannedChange = 0;
     this.#remembered.clear();
   }
 
-  /** Records that the table scan has read a row, and adds the row's digest to the scan's sum. */
+  /** Adds a row that the scan has read. */
   scan(rowId: number, digest: number): void {
     if (this.#sums.all === undefined) this.#remembered.set(rowId, digest);
     this.#scannedChange += digest;
     this.#scannedRowId = rowId;
   }
 
-  /**
-   * Ends the running full table scan.
-   * @returns whether the scanned rows add up to the table's expected digest. The first scan returns null,
-   * because it only establishes that digest.
-   */
+  /** Returns whether the scanned rows add up to the digest, or null for the first scan. */
   endScan(): boolean | null {
     this.settle();
     const { all, scanned } = this.#sums;
@@ -126,17 +111,12 @@ const PAGE_ROWS = 4096;
 const PAGES_MAX = 4096;
 
 /**
- * Caches the digest of each row, using four bytes per row.
- *
- * A write needs the digest of the row that it replaces. Without this cache, it would have to read that row
- * from the table, which makes a write 50% more expensive.
+ * Caches each row's digest in four bytes. Otherwise a write would have to read the row that it replaces, and
+ * cost 50% more.
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
-  /**
-   * The most recently used page of the cache. A page holds the digests of rows with consecutive ids. Rows are
-   * written in id order, so the next access usually needs the same page.
-   */
+  /** The page that was used last. Rows are written in id order, so the next access usually needs it too. */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;
 

@@ -21,7 +21,7 @@ import { copyValue } from '../../protocol/value.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
 
 const ENTRY_HEADER_BYTES = 24;
-/** The offsets of the fields in a cache entry's header, counted in 4-byte words. */
+/** The offsets of the fields in an entry's header. */
 const HASH = 0;
 const SIZES = 1;
 const LSN = 2;
@@ -38,15 +38,9 @@ const BUCKET_SLOTS = 8;
 const SLOT_WORDS = 2;
 const BUCKET_WORDS = SLOT_WORDS * BUCKET_SLOTS;
 const BUCKET_BYTES = 4 * BUCKET_WORDS;
-/**
- * The initial number of buckets in the hash index. The index grows only with the number of cached rows,
- * because a small index stays in the processor's caches.
- */
+/** The index grows only with the number of rows, because a small one stays in the CPU cache. */
 const BUCKETS_AT_FIRST = 1024;
-/**
- * The hash index doubles in size when more than this fraction of its slots is used. A fuller index would have
- * more full buckets, and adding a row to a full bucket evicts another row.
- */
+/** The index doubles above this share of used slots. A fuller one would have more full buckets. */
 const USED_SLOTS_MAX = 2 / 8;
 /**
  * The hash index may take at most this share of the cache's memory. For scale: an index slot takes 8 bytes,
@@ -54,8 +48,8 @@ const USED_SLOTS_MAX = 2 / 8;
  */
 const INDEX_SHARE = 1 / 4;
 /**
- * Rows larger than this are not cached, because they would evict too many others. The limit is high because
- * large rows gain from the cache too. For a row of 100 KB, the cache saves about half of the work of a read.
+ * A larger row would evict too many others. The limit is high because large rows gain from the cache too: at
+ * 100 KB, it saves about half of the work of a read.
  */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
@@ -66,10 +60,7 @@ const ABSENT: StoredRow = { value: '', lsn: 0, expiresAtMs: null };
 type RowNumbers = Pick<StoredRow, 'lsn' | 'expiresAtMs'>;
 
 export class RowCache {
-  /**
-   * The ring buffer with the cached keys and values. An offset into it is valid until the next lookup or
-   * update.
-   */
+  /** The ring. An offset into it is valid until the next lookup or update. */
   readonly bytes: Buffer;
   readonly #nowMs: () => number;
   readonly #onEvicted: (rowCount: number) => void;
@@ -82,19 +73,13 @@ export class RowCache {
   #readCount = 0;
   /** Scratch space for `prefetch`. */
   #fetched = new Uint32Array(0);
-  /** The ring buffer offset, in 4-byte words, at which the next entry is written. */
   #head = 0;
-  /** The ring buffer offset of the oldest entry, which is the next to be evicted. */
   #tail = 0;
-  /**
-   * The offset in the ring buffer at which the older entries end. Writing stopped there when it last wrapped
-   * around to offset 0.
-   */
+  /** Where the older entries end: the head was there when it last wrapped around. */
   #lapEnd = 0;
 
   /**
    * @param bytesMax limits the total memory, which is used only as needed. A tiny limit disables the cache.
-   * @param nowMs returns the current time, with which the expiry times of rows are compared.
    */
   constructor(bytesMax: number, nowMs: () => number, onEvicted: (rowCount: number) => void = () => {}) {
     this.#onEvicted = onEvicted;
@@ -112,7 +97,6 @@ export class RowCache {
     this.#entryWordsMax = Math.min(ENTRY_BYTES_MAX, ringBytes / 4) / 4;
   }
 
-  /** The total number of lookups so far. */
   get readCount(): number {
     return this.#readCount;
   }
@@ -136,10 +120,7 @@ export class RowCache {
     };
   }
 
-  /**
-   * Returns the ring buffer offset of the row with the key `source[start, end)`. Returns undefined
-   * if the row is not cached or has expired.
-   */
+  /** Returns the entry's offset, or undefined if the key is not cached or has expired. */
   find(source: Uint8Array, start: number, end: number): number | undefined {
     this.#readCount += 1;
     const offset = this.#offsetOf(source, start, end, hashOfKey(source, start, end));
@@ -170,12 +151,11 @@ export class RowCache {
       seen ^=
         words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
     }
-    // Store `seen`, so that the compiler does not remove the reads above as dead code. Their only purpose is
-    // to load memory into the processor's cache.
+    // Store `seen`, so that the compiler does not remove the reads above as dead code.
     fetched[count] = seen;
   }
 
-  /** Returns the ring buffer offset of the first entry with this hash, or 0 if there is none. */
+  /** Returns 0 if no entry has this hash. */
   #firstOffsetOf(hash: number): number {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
       const offset = this.#offsetIn(slot, hash);
@@ -184,15 +164,12 @@ export class RowCache {
     return 0;
   }
 
-  /**
-   * Returns whether the cached row has expired. It reads the clock only for the few rows with an expiry time.
-   */
+  /** Reads the clock only for a row with a deadline. */
   #hasExpired(offset: number): boolean {
     const word = offset + DEADLINE;
     return (this.#words[word]! | this.#words[word + 1]!) !== 0 && this.#numberAt(word) - 1 <= this.#nowMs();
   }
 
-  /** Returns whether this entry records that its key does not exist. */
   isAbsentAt(offset: number): boolean {
     return this.lsnAt(offset) === 0;
   }
@@ -205,7 +182,7 @@ export class RowCache {
     return this.#numberAt(offset + LSN);
   }
 
-  /** Returns the time at which the cached row expires, or null if it never expires. */
+  /** Returns null if the row never expires. */
   expiresAtMsAt(offset: number): number | null {
     const deadline = this.#numberAt(offset + DEADLINE);
     return deadline === 0 ? null : deadline - 1;
@@ -261,16 +238,12 @@ export class RowCache {
     this.#setBinary(offset, isBinary);
   }
 
-  /** Drops all rows. */
   clear(): void {
     this.#slots.fill(0);
     this.#usedSlots = 0;
   }
 
-  /**
-   * Adds an entry with its header and key; the caller writes the value.
-   * @returns the entry's ring buffer offset, or undefined if it is too large to cache.
-   */
+  /** Writes an entry's header and key; the caller writes the value. Returns undefined if it is too large. */
   #add(
     source: Buffer,
     start: number,
@@ -324,10 +297,7 @@ export class RowCache {
     return (hash & this.#bucketMask) * BUCKET_WORDS;
   }
 
-  /**
-   * Returns the ring buffer offset stored in an index slot. Returns undefined if the slot is free or has a
-   * different hash.
-   */
+  /** Returns undefined if the slot is free or has another hash. */
   #offsetIn(slot: number, hash: number): number | undefined {
     if (this.#slots[slot] !== hash) return undefined;
     const reference = this.#slots[slot + 1]!;
@@ -337,7 +307,7 @@ export class RowCache {
   #setSlot(hash: number, offset: number): void {
     if (this.#usedSlots > USED_SLOTS_MAX * BUCKET_SLOTS * (this.#bucketMask + 1)) this.#growIndex();
     const bucket = this.#bucketOf(hash);
-    // Pick an arbitrary slot to evict in case the bucket is full. The loop below prefers a free slot.
+    // This arbitrary slot is evicted if the loop finds no free one.
     let slot = bucket + ((hash >>> 28) & (BUCKET_SLOTS - 1)) * SLOT_WORDS;
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
       if (this.#slots[bucket + index * SLOT_WORDS + 1] !== 0) continue;
@@ -360,9 +330,7 @@ export class RowCache {
     }
   }
 
-  /**
-   * Removes an entry from the hash index. Its bytes stay in the ring buffer until new entries overwrite them.
-   */
+  /** The entry's bytes stay in the ring until new entries overwrite them. */
   #clearSlot(offset: number): void {
     const bucket = this.#bucketOf(this.#words[offset + HASH]!);
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
@@ -373,33 +341,24 @@ export class RowCache {
     }
   }
 
-  /**
-   * Call this when a row is read. If the row is close to eviction, this moves it to the head of the ring
-   * buffer, so that it stays cached.
-   * @returns the row's offset in the ring buffer afterwards.
-   */
+  /** Moves an entry that is close to eviction to the head, and returns its offset. */
   #used(offset: number): number {
     const ahead = offset >= this.#head ? offset - this.#head : offset - this.#head + this.#words.length;
     if (4 * ahead >= this.#words.length) return offset;
     const hash = this.#words[offset + HASH]!;
     const size = this.#entrySizeAt(offset);
     this.#clearSlot(offset);
-    // The new entry may overlap the old one. That is safe, because `#allocate` does not change any bytes. The
-    // entry is still intact when it is copied below.
+    // The new entry may overlap the old one. That is safe, because `#allocate` changes no bytes.
     const newOffset = this.#allocate(size);
     this.#words.copyWithin(newOffset, offset, offset + size);
     this.#setSlot(hash, newOffset);
     return newOffset;
   }
 
-  /**
-   * Allocates `size` words at the head of the ring buffer, evicting the oldest entries, and returns their
-   * offset.
-   */
+  /** Allocates `size` words at the head, evicting the oldest entries, and returns their offset. */
   #allocate(size: number): number {
     if (this.#head + size > this.#words.length) {
-      // The entry does not fit before the end of the ring buffer, and entries are never split. Evict the
-      // entries that remain there, and wrap around to offset 0.
+      // Entries are never split, so evict those at the end of the ring, and wrap around.
       this.#forgetBefore(this.#lapEnd);
       this.#lapEnd = this.#head;
       this.#head = 0;
@@ -411,7 +370,6 @@ export class RowCache {
     return offset;
   }
 
-  /** Evicts the oldest entries, from the ring buffer's tail up to the offset `end`. */
   #forgetBefore(end: number): void {
     const usedSlots = this.#usedSlots;
     while (this.#tail < end) {

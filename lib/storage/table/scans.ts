@@ -41,12 +41,10 @@ export interface Scanner {
   scan<Name extends ScanName>(name: Name, request: ScanRequest<Name>): Promise<ScanResult<Name>>;
 }
 
-/** A range of keys to list or count. */
 export interface ListedRange {
   readonly bounds: KeyBounds;
   /**
-   * The current time, used to leave out expired keys. It is undefined if no key in the table has an expiry
-   * time.
+   * Keys that have expired by this time are left out. Undefined if no key in the table has an expiry time.
    */
   readonly nowMs: number | undefined;
   /** Keys that were last written after this LSN are left out. */
@@ -59,7 +57,6 @@ export interface ListedRange {
 
 export interface KeyPageRequest extends ListedRange {
   readonly isReverse: boolean;
-  /** The maximum number of entries in the page. */
   readonly limit: number;
   readonly detail: KeyDetail;
   /** The maximum total size of the page's values, also of those that it only summarizes. A page of one entry may exceed it. */
@@ -81,7 +78,7 @@ export interface ListedKey {
   readonly expiresAtMs?: number | null;
   readonly value?: Value;
   readonly summary?: ValueSummary;
-  /** If true, this entry stands for all keys that start with `key`, like a directory in a file listing. */
+  /** If true, this entry stands for all keys that start with `key`. */
   readonly isFolded?: true;
 }
 
@@ -89,7 +86,6 @@ export interface KeyPage {
   /** The LSN of the table state that the page was read from. */
   readonly lsn: number;
   readonly entries: readonly ListedKey[];
-  /** True if this is the last page of the listing. */
   readonly isLast: boolean;
 }
 

@@ -10,24 +10,18 @@ export class StepTimer {
     this.#clock = clock;
   }
 
-  /**
-   * The expected duration of a step: as long as the last step took. If the running step has already taken
-   * longer, its time so far is used instead.
-   */
+  /** The duration of the last step, or of the running one if that has already taken longer. */
   get estimateMs(): number {
     if (this.#startedAtMs === undefined) return this.#lastMs;
     return Math.max(this.#lastMs, this.#clock.monotonicMs() - this.#startedAtMs);
   }
 
-  /** Starts timing a step. Calling this again to retry the step does not restart the timer. */
+  /** A retry of the step does not restart the timer. */
   start(): void {
     this.#startedAtMs ??= this.#clock.monotonicMs();
   }
 
-  /**
-   * Ends a step. If the step was retried, `durationMs` must cover only the attempt that succeeded. Failed
-   * attempts say nothing about how long the next step will take.
-   */
+  /** `durationMs` must cover only the attempt that succeeded. Failed ones say nothing about the next step. */
   finish(durationMs: number): void {
     this.#startedAtMs = undefined;
     this.#lastMs = durationMs;

@@ -36,7 +36,7 @@ export interface TableRewind {
 
 export interface TableDigest extends LogPoint {
   readonly rowCount: number;
-  /** The SHA-256 of all rows, in hex. The rows are hashed in the order of their keys' bytes. */
+  /** In hex: see table-digest.ts. */
   readonly sha256: string;
   readonly damagedCollections?: DamagedCollections;
 }
@@ -44,14 +44,10 @@ export interface TableDigest extends LogPoint {
 /** The result of a full scan of the table. */
 export interface RowsCheck extends DigestPoint {
   readonly rowCount: number;
-  /**
-   * Whether the rows are still as this node wrote them. It is null for the first scan after the node starts.
-   * That scan only computes the digest that later scans are checked against.
-   */
+  /** Whether the rows are still as this node wrote them. Null for the first scan after a start. */
   readonly isSound: boolean | null;
 }
 
-/** A key with the time at which it expires. */
 export interface DueKey {
   readonly key: string;
   readonly expiresAtMs: number;
@@ -65,7 +61,7 @@ export interface SnapshotFile extends LogPoint {
   /** The file's SHA-256 in hex. It is computed in the background, and the file can be read meanwhile. */
   readonly sha256: Promise<string>;
   readonly clusterId: string;
-  /** The epoch that the snapshot's last operation belongs to. */
+  /** The epoch of the snapshot's last operation. */
   readonly epoch: { readonly number: number; readonly id: string };
 }
 
@@ -100,22 +96,16 @@ export interface Store extends Scanner, StoreFile {
   /** The position and epoch history after the last transaction that `apply` has completed. */
   readonly applied: AppliedState;
 
-  /**
-   * The format version that the table had when it was opened. Only a release that supports this version can
-   * read the table. See `protocol/write-level`.
-   */
+  /** The table's write level when it was opened. */
   readonly writeLevel: number;
 
   /** True once the table has stored a page of a large value. See `protocol/pages`. */
   readonly hasHadPages: boolean;
 
-  /**
-   * A checksum of all rows in the database, which every write keeps up to date. It is undefined until
-   * `checkRows` has scanned the whole table once.
-   */
+  /** See rolling-digest.ts. Undefined until `checkRows` has scanned the whole table once. */
   readonly rollingDigest: DigestPoint | undefined;
 
-  /** Reads a key's row from the table. The call is synchronous because it is on the path of every read. */
+  /** This is synchronous because it is on the path of every read. */
   get(key: string): StoredRow | undefined;
 
   /** Works like `get`, but reads only the index of the keys. */
@@ -127,10 +117,7 @@ export interface Store extends Scanner, StoreFile {
    */
   prefetch(keys: readonly string[]): Promise<void> | undefined;
 
-  /**
-   * Returns a request's idempotency record, if the store has one.
-   * @param requestId the request's 16-byte id.
-   */
+  /** @param requestId 16 bytes. */
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined;
 
   /**
@@ -182,10 +169,7 @@ export interface Store extends Scanner, StoreFile {
    */
   beginDigest(): { readonly begun: Promise<void>; readonly digest: Promise<TableDigest> };
 
-  /**
-   * Cancels the table checksums that `beginDigest` is computing. Their promises reject with `overloaded`,
-   * unless all rows have been read already.
-   */
+  /** Cancels the running digests. They reject with `overloaded`, unless all rows have been read already. */
   endDigests(): void;
 
   /** The sizes of the prefixes last given to `meterPrefixes`. Each transaction brings them up to date. */
@@ -257,10 +241,7 @@ export interface StoreFile {
    */
   readonly freeBytes: number;
 
-  /**
-   * Whether the database file shrinks when rows are deleted. A file that does not shrink can be converted
-   * with `vacuum`.
-   */
+  /** Whether the database file shrinks when rows are deleted. `vacuum` makes it do so. */
   readonly givesSpaceBack: boolean;
 
   /**

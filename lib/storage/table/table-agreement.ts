@@ -1,19 +1,15 @@
 /**
  * Checks whether this replica's table equals the primary's.
  *
- * Each node records a checksum (digest) of its table after each SQLite transaction. The primary sends its
- * checksums in heartbeats. Only checksums taken at the same LSN can be compared. To get such checksums, all
- * nodes end a transaction at the same LSN. They do so every few seconds (see `VisibleTable.show`), and
- * whenever writes pause.
+ * Each node records its table's digest after each SQLite transaction, and the primary sends its digests in
+ * heartbeats. Only those of the same LSN can be compared. So all nodes end a transaction at the same LSN
+ * every few seconds (see `VisibleTable.show`), and whenever writes pause.
  */
 import type { DigestPoint, TableFinding } from '../../protocol/digest-point.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 
 const POINTS_MAX = 32;
-/**
- * A heartbeat carries this many of the latest table checksums. Each SQLite transaction yields one checksum,
- * and fewer than this many transactions run between two heartbeats. So replicas miss none.
- */
+/** The digests in one heartbeat. Fewer transactions run between two heartbeats, so replicas miss none. */
 const SENT_POINTS_MAX = 4;
 
 export class TableAgreement {
@@ -27,25 +23,21 @@ export class TableAgreement {
     this.#history = history;
   }
 
-  /**
-   * Whether this replica's table matches the primary's. Undefined until the first comparison, which needs a
-   * digest from each node for the same LSN.
-   */
+  /** Undefined until both nodes have a digest for the same LSN. */
   get finding(): TableFinding | undefined {
     return this.#finding;
   }
 
   /**
-   * Discards the old primary's table checksums and the result of the comparison. Call this when the primary
-   * changes. A mismatch with the old primary proves nothing, because the old primary's table may have been
-   * damaged.
+   * Call this when the primary changes. A mismatch with the old one proves nothing, because its table may
+   * have been damaged.
    */
   forgetPrimary(): void {
     this.#primaryPoints = [];
     this.#finding = undefined;
   }
 
-  /** The latest checksums of this node's table. This node sends them to its replicas. */
+  /** The digests that this node sends to its replicas. */
   get newest(): readonly DigestPoint[] {
     return this.#own.slice(-SENT_POINTS_MAX);
   }
@@ -55,13 +47,9 @@ export class TableAgreement {
     this.#compare();
   }
 
-  /**
-   * Stores table checksums from the primary, and compares them with this node's checksums.
-   * @param epochId the epoch of the primary that sent the checksums.
-   */
+  /** @param epochId the epoch of the primary that sent the digests. */
   notePrimary(points: readonly DigestPoint[], epochId: string): void {
-    // If the epoch has changed, discard the stored checksums. A new primary may continue at a lower LSN, and
-    // the filter below would then mistake its checksums for old ones.
+    // A new primary may continue at a lower LSN, so the filter below would mistake its digests for old ones.
     const before = this.#primaryPoints.at(-1)?.epochId === epochId ? this.#primaryPoints : [];
     const added = points.filter(({ lsn }) => lsn > (before.at(-1)?.lsn ?? 0));
     if (added.length === 0) return;
@@ -80,11 +68,8 @@ export class TableAgreement {
   }
 
   /**
-   * Returns whether this node's history includes the operation at `lsn` in the epoch `epochId`.
-   *
-   * A former primary may have written operations that were lost in the failover. At the LSNs of the lost
-   * operations, this node has different operations. So the two nodes' table checksums must not be compared at
-   * those LSNs.
+   * Returns whether this node's history has `lsn` in that epoch. A former primary's digests may cover
+   * operations that were lost in the failover, and must not be compared.
    */
   #isShared(lsn: number, epochId: string): boolean {
     const epoch = this.#history().find(epochId);

@@ -16,10 +16,7 @@
 import { createHash } from 'node:crypto';
 import type { StoredRow } from '../../protocol/row.ts';
 
-/**
- * Small rows are collected in a buffer of this size and hashed together, because a call to `hash.update`
- * costs more than copying them.
- */
+/** Small rows are hashed together, because a call to `hash.update` costs more than copying them. */
 const GATHER_BYTES = 64 * 1024;
 
 export class TableDigester {
@@ -28,7 +25,7 @@ export class TableDigester {
   #filled = 0;
   #rowCount = 0;
 
-  /** Adds a row. The caller must add rows in the order of their keys' bytes. */
+  /** Rows must come in the order of their keys' bytes. */
   add(
     key: Uint8Array,
     value: Uint8Array,

@@ -38,8 +38,8 @@ export class TableHealth {
   readonly #agreement: TableAgreement;
   readonly #scrubber: TableScrubber;
   /**
-   * The result of the last full scan of the table. It is undefined until two scans have finished, because the
-   * first scan has nothing to compare the table with.
+   * The result of the last scan. Undefined until the second one, because the first has nothing to compare
+   * with.
    */
   #checked: (TableFinding & { readonly reason: string }) | undefined;
   #isReported = false;
@@ -57,7 +57,7 @@ export class TableHealth {
     });
   }
 
-  /** Whether the table is sound. Undefined if no check has finished yet. */
+  /** Undefined if no check has finished yet. */
   get finding(): (TableFinding & { readonly reason: string | null }) | undefined {
     const agreed = this.#agreement.finding;
     if (this.#checked?.isSound === false) return this.#checked;
@@ -68,12 +68,12 @@ export class TableHealth {
       : { isSound: true, lsn, reason: null };
   }
 
-  /** The most recent digests of this table. Replicas compare their own digests with these. */
+  /** The digests that this node sends to its replicas. */
   get digests(): readonly DigestPoint[] {
     return this.#agreement.newest;
   }
 
-  /** Records the table's new digest for the comparison with the primary. Call it after every transaction. */
+  /** Call this after every transaction. */
   noteApplied(): void {
     const { rollingDigest } = this.#options.store;
     if (rollingDigest === undefined) return;
@@ -87,10 +87,7 @@ export class TableHealth {
     this.#report();
   }
 
-  /**
-   * Stops comparing this node's table with the primary's table. Call it when this node becomes the primary,
-   * because its table is then the reference for the replicas. Full scans still check the table.
-   */
+  /** Call this when the node becomes the primary. Its table is then the reference, which only scans check. */
   beginTerm(): void {
     if (this.#agreement.finding?.isSound === false) {
       this.#options.logger.warn(

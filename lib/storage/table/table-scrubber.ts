@@ -1,10 +1,6 @@
 /**
- * Scans the whole table slowly and repeatedly while the node runs. This finds rows that another program or
- * the disk has changed. Finding them early matters: the repair copies the table from a node that is still
- * healthy.
- *
- * The first scan only computes the table's digest. Writes keep that digest up to date, and later scans are
- * compared with it.
+ * Scans the whole table slowly and repeatedly, to find rows that another program or the disk has changed (see
+ * rolling-digest.ts). Finding them early matters: the repair needs a node that is still healthy.
  */
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { RowsCheck, Store } from './store.ts';
@@ -15,16 +11,12 @@ export interface TableScrubberOptions {
   /** The pause between two scans. With 0, the table is scanned only on request. */
   readonly intervalMs: number;
   readonly onChecked: (check: RowsCheck) => void;
-  /** Called if a scan fails to read the table. */
   readonly onUnreadable: (error: unknown) => void;
 }
 
 /** The first scan waits this long, so that it does not compete with the node's start. */
 const FIRST_DELAY_MS = 1_000;
-/**
- * A table scan pauses this long after every few thousand rows. That limits it to about a fifth of a
- * processor.
- */
+/** This pause after every few thousand rows limits a scan to about a fifth of a processor. */
 const PAUSE_MS = 20;
 
 export class TableScrubber {
@@ -52,8 +44,7 @@ export class TableScrubber {
     this.#waiterCount += 1;
     try {
       const check = await this.#queueScan();
-      // The first scan after a start only computes the checksum that later scans compare with. If this was
-      // the first scan, run a second one.
+      // The first scan after a start has nothing to compare with.
       return check.isSound === null ? await this.#queueScan() : check;
     } finally {
       this.#waiterCount -= 1;

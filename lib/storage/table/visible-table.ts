@@ -46,7 +46,7 @@ export interface VisibleTableOptions {
   readonly time: Pick<ClusterTime, 'nowMs' | 'advanceTo'>;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Called after each transaction of the store. */
+  /** Called after each transaction. */
   readonly onApplied: () => void;
   /** Called if the store fails permanently. The node must then stop. */
   readonly onFailed: (error: unknown) => void;
@@ -64,22 +64,13 @@ const BUFFER_OPERATIONS_MAX = 65_536;
  * smaller transaction, fixed costs take most of the time.
  */
 const MEASURED_BYTES_MIN = 1 * MIB;
-/**
- * The largest buffer that is kept for reuse after its operations are applied. Very large values can make a
- * buffer grow beyond this size. Such a buffer is dropped to free its memory.
- */
+/** Very large values can make a buffer grow beyond this size. It is then dropped instead of being reused. */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
-/**
- * During a shutdown, `applyRemaining` applies pending operations to the store for at most this long. It
- * starts no transaction after that.
- */
+/** `applyRemaining` starts no transaction later than this after the shutdown began. */
 const APPLY_REMAINING_MS_MAX = 2_000;
 /**
- * A node ends its SQLite transaction whenever the timestamps in the log cross a multiple of this interval. (A
- * large table uses a longer interval.)
- *
- * All nodes see the same timestamps, so they end their transactions at the same LSNs. That lets them compare
- * the table checksums that they take after each transaction.
+ * A node ends its transaction whenever the log's timestamps cross a multiple of this interval, or of a longer
+ * one in a large table. So all nodes end theirs at the same LSNs, where they can compare their digests.
  */
 const COMMON_END_MS = 1_000;
 
@@ -90,21 +81,13 @@ export class VisibleTable implements Backlog {
   readonly applied: Watermark;
   readonly renewedValues: RenewedValues;
   readonly #options: VisibleTableOptions;
-  /**
-   * The buffers of operations that the store has not applied yet, oldest first. New batches go into the last
-   * buffer.
-   */
+  /** The buffers of unapplied operations, oldest first. New batches go into the last one. */
   readonly #pending: PendingRows[] = [new PendingRows()];
-  /** Buffers whose operations have been applied. They are empty, and are kept for reuse. */
   #spareBuffers: PendingRows[] = [];
   readonly #transactionTimer: StepTimer;
   #cost = UNKNOWN_COST;
   #plan = planApplying(0, UNKNOWN_COST);
-  /**
-   * The maximum number of buffers that the next SQLite transaction may apply, or 0 for no such limit. The
-   * limit makes all nodes end a transaction at the same LSN, where they can compare their tables (see
-   * `COMMON_END_MS`).
-   */
+  /** The most buffers that the next transaction may apply (see `COMMON_END_MS`), or 0 for no such limit. */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
   readonly #recentDeletes: RecentDeletes;
@@ -115,16 +98,12 @@ export class VisibleTable implements Backlog {
   #newestWallMs = 0;
   #unappliedBytes = 0;
   #writeLevel: number;
-  /**
-   * The highest LSN passed to `appliedThrough`. A caller is waiting for the operations up to this LSN, so
-   * they are applied without the usual delay.
-   */
+  /** A caller waits for the operations through this LSN, so they are applied without the usual delay. */
   #hurryLsn = 0;
   #keepsBacklogShort = false;
   /** The timer that runs while operations accumulate for the next transaction. */
   #delay: Timer | undefined;
   #isDelayOver = false;
-  /** How many checksums of the whole table are being computed, each in its own thread. */
   #digestsUnderWay = 0;
   #digestRequests: DigestRequest[] = [];
   #isApplying = false;
@@ -133,14 +112,11 @@ export class VisibleTable implements Backlog {
   readonly #stopping = new AbortController();
   #failure: Error | undefined;
   #hasMissedBatch = false;
-  /** The error of the last transaction if it failed on a full disk. Otherwise undefined. */
+  /** The error of the last transaction, if it failed on a full disk. */
   #fullDisk: ShiplogError | undefined;
-  /** Fires when the loop that applies logged operations to SQLite ends. `stop` waits for this. */
+  /** Fires when `#applyAll` ends. */
   readonly #idle = new Broadcast();
-  /**
-   * Wakes the callers that wait for the store. It fires after each attempt at a transaction, and when the
-   * table begins to stop.
-   */
+  /** Fires after each attempt at a transaction, and when the table begins to stop. */
   readonly #progress = new Broadcast();
 
   constructor(options: VisibleTableOptions) {
@@ -182,25 +158,21 @@ export class VisibleTable implements Backlog {
     return isApplying ? this.#transactionTimer.estimateMs : 0;
   }
 
-  /**
-   * The table's format version. Only a release that supports this version can read the table. It rises when a
-   * newer kind of write is first used, and never falls. See `protocol/write-level`.
-   */
+  /** The table's write level, including the unapplied operations. It never falls. */
   get writeLevel(): number {
     return this.#writeLevel;
   }
 
-  /** The cache of recently read rows. Writes update it, so it is never out of date. */
+  /** Writes update this cache, so it is never out of date. */
   get cachedRows(): RowCache {
     return this.#cache;
   }
 
-  /** Returns the current cluster time in ms since 1970. Expiry times are compared with it. */
   nowMs(): number {
     return this.#options.time.nowMs();
   }
 
-  /** Returns the key's row. An expired row counts as missing, even if it has not been deleted yet. */
+  /** An expired row counts as missing, even if it has not been deleted yet. */
   get(key: string): StoredRow | undefined {
     const row = this.#rowOf(key);
     return row !== undefined && this.#isOver(row) ? undefined : row;
@@ -232,9 +204,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns an upper bound for the LSN of the key's last write:
-   * - If that write is not in the store yet, the result is its exact LSN.
-   * - Otherwise the result is the last LSN that the store has applied.
+   * Returns the LSN of the key's last write if that is pending, and otherwise the applied LSN as an upper
+   * bound.
    */
   lastLsnOf(key: string): number {
     const end = this.#keyBytes.write(key, 'utf8');
@@ -263,8 +234,7 @@ export class VisibleTable implements Backlog {
   }
 
   #rowOf(key: string): StoredRow | undefined {
-    // A key above the size limit can't exist, and might overflow `#keyBytes`. Comparing characters with a
-    // limit in bytes rejects no valid key, because each character takes at least one byte.
+    // A longer key can't exist, and might overflow `#keyBytes`. Each character takes at least one byte.
     if (key.length > LIMITS.keyBytesMax) return undefined;
     const bytes = this.#keyBytes;
     const end = bytes.write(key, 'utf8');
@@ -276,10 +246,7 @@ export class VisibleTable implements Backlog {
     return row;
   }
 
-  /**
-   * Returns the idempotency record of a request, if the request has been executed before.
-   * @param requestId 32 hex digits.
-   */
+  /** @param requestId 32 hex digits. */
   idempotencyRecordOf(requestId: string): IdempotencyRecord | undefined {
     const id = this.#idBytes;
     id.write(requestId, 'hex');
@@ -370,10 +337,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Returns true if the next SQLite transaction should end before this batch, because the batch's timestamp
-   * starts a new interval. All nodes then end a transaction at the same LSN, and can compare their tables.
-   *
-   * Returns false if a transaction is still running, because larger transactions help a busy node catch up.
+   * Returns true if the next transaction should end before this batch: see `COMMON_END_MS`. While a
+   * transaction runs, it returns false, because larger transactions help a busy node catch up.
    */
   #isCommonEnd({ wallMs }: Batch): boolean {
     if (this.#isApplying || this.#buffersToCommonEnd > 0 || this.#pending.at(-1)!.isEmpty) return false;
@@ -381,9 +346,6 @@ export class VisibleTable implements Backlog {
     return Math.floor(wallMs / intervalMs) !== Math.floor(this.#newestWallMs / intervalMs);
   }
 
-  /**
-   * Starts a new buffer for operations that wait to be applied to SQLite. Later batches go into this buffer.
-   */
   #beginPending(): PendingRows {
     const rows = this.#spareBuffers.pop() ?? new PendingRows();
     this.#pending.push(rows);
@@ -440,8 +402,7 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Resolves once SQLite has applied the log up to `lsn`. Unlike `appliedThrough`, it fails on a full disk
-   * instead of waiting for space.
+   * Like `appliedThrough`, but fails on a full disk instead of waiting for space.
    * @throws ShiplogError `disk-full`, or `overloaded` if another process holds the write lock.
    */
   async appliedOrFull(lsn: number, signal: AbortSignal): Promise<void> {
@@ -472,10 +433,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Computes a checksum of the whole table as it is at `atLsn`.
-   *
-   * A batch of operations is applied atomically. So if `atLsn` is inside a batch, the checksum is taken at
-   * the end of that batch, which is the same LSN on all nodes.
+   * Computes the table's digest at `atLsn`. Batches are atomic, so for an LSN inside one, all nodes take the
+   * digest at its end.
    * @throws the signal's reason, if the signal aborts before the table reaches `atLsn`.
    */
   digestAt(atLsn: number, signal?: AbortSignal): Promise<TableDigest> {
@@ -501,15 +460,11 @@ export class VisibleTable implements Backlog {
     });
   }
 
-  /** The number of `digestAt` calls that are waiting for the table to reach their LSN. */
   get waitingDigests(): number {
     return this.#digestRequests.length;
   }
 
-  /**
-   * Begins the shutdown: no further SQLite transaction starts. Commits that are waiting for SQLite to catch
-   * up are rejected.
-   */
+  /** Starts no further transaction, and rejects the commits that wait for the store. */
   beginStop(): void {
     this.#isStopped = true;
     this.#stoppedAtMs ??= this.#options.clock.monotonicMs();
@@ -518,7 +473,7 @@ export class VisibleTable implements Backlog {
     this.#progress.fire();
   }
 
-  /** Stops applying the log to SQLite, and resolves once the running transaction, if any, has finished. */
+  /** Resolves once the running transaction has finished. */
   async stop(): Promise<void> {
     this.beginStop();
     if (this.#isApplying) await this.#idle.next();
@@ -591,10 +546,6 @@ export class VisibleTable implements Backlog {
     });
   }
 
-  /**
-   * Records a permanent failure, after which no more operations are applied to SQLite. Wakes the callers of
-   * `waitForCapacity`, so that they receive the error.
-   */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error : new Error(messageOf(error));
     this.#progress.fire();
@@ -628,11 +579,7 @@ export class VisibleTable implements Backlog {
     }
   }
 
-  /**
-   * Returns the batches for the next SQLite transaction. If a table checksum was requested at some LSN, the
-   * result ends with the batch that reaches that LSN. The checksum can then be taken before later writes are
-   * applied.
-   */
+  /** Cuts the batches after the first one that a digest waits for. */
   #upToDigest(batches: readonly Batch[]): readonly Batch[] {
     const last = batches.findIndex(({ lastLsn }) =>
       this.#digestRequests.some((request) => request.atLsn <= lastLsn),
@@ -640,10 +587,7 @@ export class VisibleTable implements Backlog {
     return last === -1 ? batches : batches.slice(0, last + 1);
   }
 
-  /**
-   * Returns the oldest buffers of operations for the next SQLite transaction. Operations that arrive later go
-   * into another buffer.
-   */
+  /** Takes the oldest buffers for the next transaction. Later operations go into another buffer. */
   #closeBuffers(): readonly PendingRows[] {
     const count = Math.min(this.#buffersToCommonEnd || Infinity, this.#plan.buffersMax);
     this.#buffersToCommonEnd = 0;
@@ -652,10 +596,7 @@ export class VisibleTable implements Backlog {
     return buffers;
   }
 
-  /**
-   * Frees the memory of batches that the store has applied. It also adapts the transaction size and the
-   * backlog limits to the table's current size and the store's speed.
-   */
+  /** Frees the applied batches, and adapts the plan to the table's size and the store's speed. */
   #release(batches: readonly Batch[]): void {
     const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
     this.#unappliedBytes -= bytes;
@@ -704,8 +645,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Applies the buffered operations to the store in one transaction. If the disk is full, it retries until
-   * there is space. The wait loses nothing, because the operations are already in the log.
+   * Applies the buffers in one transaction, and retries while the disk is full. The wait loses nothing,
+   * because the operations are in the log.
    * @returns the batches that were applied, or undefined if the table was stopped first.
    */
   #apply(buffers: readonly PendingRows[]): Promise<readonly Batch[] | undefined> {
@@ -715,8 +656,7 @@ export class VisibleTable implements Backlog {
       signal: this.#stopping.signal,
       attempt: async (isRetry) => {
         if (isRetry && this.#isStopped) return undefined;
-        // If the last attempt failed on a full disk, apply only the oldest buffer of operations. A smaller
-        // transaction may fit into the remaining space.
+        // A smaller transaction may fit into the remaining space.
         const taken = isRetry ? buffers.slice(0, 1) : buffers;
         const unapplied = taken.flatMap((rows) => rows.unapplied);
         const batches = this.#upToDigest(firstBatches(unapplied, this.#plan.transactionBytesMax));
@@ -759,8 +699,8 @@ export class VisibleTable implements Backlog {
     };
     digest.then(onEnd, onEnd);
     for (const request of due) request.resolve(digest);
-    // Apply no more writes until the checksum computation has opened its read transaction. Ignore an error
-    // here: the callers that requested the checksum receive it, and writes must go on.
+    // Apply nothing until the digest has opened its read transaction. Its callers get any error, and writes
+    // must go on.
     await begun.catch(() => {});
   }
 }

@@ -32,10 +32,7 @@ export interface VerifiedGeneration {
   readonly databasePath: string;
   readonly walDirectory: string;
   readonly clusterId: string;
-  /**
-   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
-   * position.
-   */
+  /** The position at which this log began, such as that of a snapshot. */
   readonly base: LogPoint;
   /** True if the files were copied, possibly while their node was writing. The default is false. */
   readonly isCopy?: boolean;
@@ -43,9 +40,7 @@ export interface VerifiedGeneration {
 
 export interface VerificationOptions {
   readonly disk: Disk;
-  /**
-   * Whether to compare the rows' values with the log (see `TableVerificationOptions`). The default is true.
-   */
+  /** See `TableVerificationOptions`. The default is true. */
   readonly comparesValues?: boolean;
   /** The number of operations to compare with the table in one pass. Only tests set this. */
   readonly operationsPerPassMax?: number;
@@ -62,14 +57,9 @@ export interface DirectoryVerificationOptions extends VerificationOptions {
 export interface DirectoryVerification {
   readonly isSound: boolean;
   readonly log: LogVerification;
-  /**
-   * The log position and epoch history stored in the database, or undefined if the database is unreadable.
-   */
+  /** Undefined if the database is unreadable. */
   readonly applied: AppliedState | undefined;
-  /**
-   * The result of comparing the rows with the log. It is undefined if the log or the database is too damaged
-   * to compare.
-   */
+  /** Undefined if the log or the database is too damaged to compare them. */
   readonly table: TableVerification | undefined;
   /** The first findings, up to a limit. `findingCount` counts all of them. */
   readonly findings: readonly Finding[];
@@ -96,7 +86,7 @@ export async function verifyDirectory(options: DirectoryVerificationOptions): Pr
 
 type Database = ReturnType<typeof openReader>;
 
-/** Verifies a database and its log. The caller must hold the lock on the data directory. */
+/** The caller must hold the lock on the data directory. */
 export async function verifyGeneration(
   options: VerificationOptions,
   generation: VerifiedGeneration,
@@ -161,10 +151,8 @@ export async function verifyGeneration(
 }
 
 /**
- * Returns the files that the caller must delete after verifying: the -wal and -shm files that SQLite will
- * create when it opens the database. Deleting them is safe, because the caller holds the directory's lock.
- *
- * Returns no files if a -wal file exists already, because that file may hold data.
+ * Returns the -wal and -shm files that SQLite will create. The caller can safely delete them afterwards,
+ * because it holds the directory's lock. A -wal file that exists already may hold data, and so both stay.
  */
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
@@ -180,9 +168,8 @@ async function lsnBeforeSqliteWal(disk: Disk, databasePath: string): Promise<num
 }
 
 /**
- * A database file that was copied from a running node may mix old and new pages. To detect such a mix, the
- * verification needs every log record after `fileLsn`, the LSN stored in the file. If the log starts later,
- * report the copy as damaged.
+ * A file that was copied from a running node may mix old and new pages. To detect that, the verification
+ * needs the whole log after `fileLsn`. A copy whose log starts later counts as damaged.
  *
  * Check only copies. After a power cut or on a full disk, a node's own file may lag that far behind its -wal
  * file, and is still sound.
@@ -273,9 +260,7 @@ function checkApplied(
   }
   const { atApplied, endState } = log;
   if (atApplied === undefined) {
-    // The database's last applied LSN should be the end of a batch in the log, but no such batch was found.
-    // If the log is damaged, add no finding: the batch may just be unreadable, and the damage is already
-    // reported.
+    // In a damaged log, the batch may just be unreadable, and that damage is already reported.
     if (endState.state !== 'damaged') {
       report(`the database has applied LSN ${applied.lsn}, which is not the end of a batch in the log`);
     }
@@ -306,8 +291,7 @@ function historyDifference(
   }
   for (const [index, epoch] of logged.entries()) {
     const own = stored.epochs[stored.epochs.length - logged.length + index];
-    // The log shows an epoch's first LSN only if the epoch began within the log. The log's oldest epoch may
-    // have begun earlier, in a segment that this node does not have.
+    // The log's oldest epoch may have begun in a segment that this node does not have.
     const isBegunInLog = startLsn === 0 || index > 0;
     const isSame =
       own !== undefined &&
@@ -343,8 +327,7 @@ async function compareTable(
   found: FoundParts,
 ): Promise<TableVerification | undefined> {
   const { databasePath, database, applied, log, findings, writes, rootKeys } = found;
-  // Skip the comparison of rows if the database is unreadable or the log is damaged. Missing log records
-  // would make correct rows look wrong.
+  // Missing log records would make correct rows look wrong.
   if (
     database === undefined ||
     applied === undefined ||

@@ -4,14 +4,14 @@ export type Finding =
   | { readonly about: 'database'; readonly message: string }
   | { readonly about: 'row'; readonly key: string; readonly message: string };
 
-/** Only this many findings are kept, because a badly damaged directory can produce millions. */
+/** A badly damaged directory can produce millions of findings. */
 const KEPT_MAX = 100;
 
 export class FindingList {
   readonly kept: Finding[] = [];
   #count = 0;
 
-  /** The total number of findings, including those that were not kept. */
+  /** Also counts the findings that were not kept. */
   get count(): number {
     return this.#count;
   }

@@ -22,7 +22,7 @@ export type FoundSegment =
   | { readonly state: 'readable'; readonly segment: Segment }
   | { readonly state: 'unreadable'; readonly damage: LogDamage };
 
-/** Returns all files that are named like segments, oldest first. Other files are not part of the log. */
+/** Returns the files that are named like segments, oldest first. */
 export async function findSegments(disk: Disk, directory: string): Promise<FoundSegment[]> {
   const found: FoundSegment[] = [];
   for (const name of await disk.list(directory)) {
@@ -47,10 +47,7 @@ async function openSegment(disk: Disk, directory: string, name: string): Promise
   }
 }
 
-/**
- * Reads the header of one segment.
- * @throws ShiplogError `log-damaged` if the header is invalid.
- */
+/** @throws ShiplogError `log-damaged` if the header is invalid. */
 export async function readSegment(disk: Disk, path: string): Promise<Segment> {
   const file = await disk.open(path, { mode: 'read' });
   try {
@@ -63,9 +60,8 @@ export async function readSegment(disk: Disk, path: string): Promise<Segment> {
 }
 
 /**
- * Searches a segment for proof that the log was once durable beyond `lsn`. The proof is a "mark": a small
- * record that states which LSN had been synced. The search tries every byte position from `offset`, and
- * returns the first mark with an LSN above `lsn`.
+ * Returns the first sync mark above `lsn`, which proves that the log was once durable beyond it. The search
+ * tries every byte position from `offset`.
  */
 export async function findMarkAbove(
   file: DiskFile,
@@ -88,10 +84,7 @@ function unreadable(path: string, offset: number, reason: string): FoundSegment 
   return { state: 'unreadable', damage: { path, offset, reason } };
 }
 
-/**
- * Strips the file path and the repair advice from an error message. The report shows the path separately, and
- * gives its advice once, based on all findings.
- */
+/** The report shows the path separately, and gives its advice once, based on all findings. */
 function withoutPathAndHint(message: string, path: string): string {
   return message.replace(`${path}: `, '').replace(`; ${DAMAGE_REMEDY}`, '');
 }

@@ -26,10 +26,7 @@ export interface LogVerificationOptions {
   readonly directory: string;
   /** The cluster that the log must belong to. If omitted, all segments must name the same cluster. */
   readonly clusterId?: string;
-  /**
-   * The position at which this log began. For a log that began with a snapshot, it is the snapshot's
-   * position.
-   */
+  /** The position at which this log began, such as that of a snapshot. */
   readonly base?: LogPoint;
   /**
    * The position up to which SQLite has applied the log. If omitted, the log is not checked against a
@@ -46,8 +43,8 @@ export interface LogVerification {
   /** The readable segments, oldest first. Obsolete segments are left out (see `leftOverCount`). */
   readonly segments: readonly Segment[];
   /**
-   * The number of obsolete segments, which the node removes at its next start. They come before a gap in the
-   * log, and are not needed because SQLite has applied everything up to the end of that gap.
+   * The obsolete segments, which the node removes at its next start. They come before a gap in the log, and
+   * SQLite has applied everything up to the end of that gap.
    */
   readonly leftOverCount: number;
   readonly sizeBytes: number;
@@ -108,10 +105,7 @@ class LogVerifier {
   #start: LogPoint | undefined;
   /** The log position at the end of the last frame read. */
   #end: LogPoint | undefined;
-  /**
-   * The log position at which the next frame must start. It is unknown (undefined) before the first segment
-   * is read, and after damage.
-   */
+  /** Where the next frame must start. Undefined before the first segment, and after damage. */
   #point: LogPoint | undefined;
   /** The epoch history at `#point`. It is undefined until the epoch of a frame has been identified. */
   #history: EpochHistory | undefined;
@@ -156,10 +150,7 @@ class LogVerifier {
     };
   }
 
-  /**
-   * Drops the segments that come before a gap in the log, if SQLite has applied everything up to the end of
-   * the gap. The next start would delete those segments, so such a gap is not damage.
-   */
+  /** See `leftOverCount`. Such a gap is no damage. */
   async #withoutLeftOvers(files: readonly FoundSegment[]): Promise<readonly FoundSegment[]> {
     const { applied, disk } = this.#options;
     const segments = files.flatMap((file) => (file.state === 'readable' ? [file.segment] : []));
@@ -190,11 +181,7 @@ class LogVerifier {
     }
   }
 
-  /**
-   * Checks that a segment belongs to this cluster, and begins where the previous segment ended. If the
-   * previous segment is damaged, its end is unknown. The start position in this segment's header is then
-   * trusted.
-   */
+  /** If the previous segment is damaged, its end is unknown, so this header's start position is trusted. */
   #checkHeader(segment: Segment): void {
     const { clusterId, before } = segment.header;
     const { path } = segment;
@@ -290,8 +277,8 @@ class LogVerifier {
     const { lsn } = reader.point;
     const reason = reader.badReason!;
     const mark = isLast ? await findMarkAbove(file, segment, offset, lsn) : undefined;
-    // The bytes may have looked invalid only because a running node was still writing them. A later sync
-    // record (`mark`) proves that the write has finished. So read them again before reporting damage.
+    // A running node may still have been writing these bytes. The later mark proves that it has finished, so
+    // read them again before reporting damage.
     if (
       mark !== undefined &&
       (await new SegmentReader(file, segment, reader, sizeBytes).next()) !== undefined
@@ -315,10 +302,7 @@ class LogVerifier {
   }
 
   /**
-   * Checks where the log starts and ends:
-   * - `base` is the start position that was recorded when the log was created. If the log still starts at
-   *   that LSN, the running checksum at the start must equal the one in `base`.
-   * - The log must reach the last LSN that SQLite has applied, and must not start after that LSN.
+   * Checks that the log covers the applied LSN, and that it has the chain of `base` if it still starts there.
    */
   #checkReach(start: LogPoint, end: LogPoint, fileCount: number): void {
     const { applied, base, directory } = this.#options;

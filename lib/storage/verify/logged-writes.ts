@@ -17,14 +17,11 @@ export interface LastWrite {
   readonly lsn: number;
   readonly expiresAtMs: number | null;
   readonly isDelete: boolean;
-  /** The hash of the written value. It is undefined for a delete, or if values are not compared. */
+  /** Undefined for a delete, or if values are not compared. */
   readonly valueHash: number | undefined;
 }
 
-/**
- * Values are compared by the first six bytes of their SHA-256. Six bytes fit into a JavaScript number, and
- * rarely collide.
- */
+/** Six bytes of a value's SHA-256 fit into a JavaScript number, and rarely collide. */
 const VALUE_HASH_BYTES = 6;
 /** A write is three numbers, which take less memory than an object. */
 const FIELD = { lsn: 0, expiresAtMs: 1, valueHash: 2 };

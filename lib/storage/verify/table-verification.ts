@@ -28,23 +28,18 @@ export const OPERATIONS_PER_PASS_MAX = 2_000_000;
 export interface TableVerificationOptions {
   readonly disk: Disk;
   readonly database: ReturnType<typeof openReader>;
-  /**
-   * The log's segments. The caller must already have verified them, at least up to the LSN that the table has
-   * applied.
-   */
+  /** The caller must have verified these, at least up to `appliedLsn`. */
   readonly segments: readonly Segment[];
   readonly startLsn: number;
   readonly appliedLsn: number;
-  /** The number of operations in the log, which is an upper bound for the number of keys. */
+  /** An upper bound for the number of keys. */
   readonly operationCount: number;
   /** The writes of all keys, if the caller has gathered them. The log is then not read again. */
   readonly writes: LoggedWrites | undefined;
   readonly findings: FindingList;
   /**
-   * True to compare each row's value with the log. LSNs and expiry times are always compared.
-   *
-   * Set this option to false to check a data directory that was copied from a running node. Copying may mix
-   * old and new rows, but does not corrupt values. The LSNs alone reveal such a mix.
+   * LSNs and expiry times are always compared. They suffice for a directory that was copied from a running
+   * node, because copying may mix old and new rows, but does not corrupt values.
    */
   readonly comparesValues: boolean;
   /** Is called for each row that names pages, if values are compared. */
@@ -53,17 +48,14 @@ export interface TableVerificationOptions {
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
-/**
- * The counts from a table verification. In a sound table, every row either matches the log (`checkedCount`)
- * or was written before the log starts (`olderCount`).
- */
+/** In a sound table, every row is either checked or older. */
 export interface TableVerification {
   readonly rowCount: number;
-  /** The number of rows that match the last write of their key in the log. */
+  /** The rows that match the last write of their key in the log. */
   readonly checkedCount: number;
-  /** The number of rows that are older than the start of the log. These rows could not be checked. */
+  /** The rows that are older than the log, and so could not be checked. */
   readonly olderCount: number;
-  /** The number of keys whose last write is a delete and that correctly have no row. */
+  /** The keys whose last write is a delete, and that correctly have no row. */
   readonly deletedCount: number;
 }
 
@@ -153,10 +145,7 @@ function compareRows(
   }
 }
 
-/**
- * Checks a row whose key has no write in the log. Such a row must have been written before the log starts.
- * @returns what is wrong with the row, or undefined if it is fine.
- */
+/** Returns what is wrong with a row whose key has no write in the log, if anything is. */
 function whyUnwritten(row: Row, startLsn: number, appliedLsn: number): string | undefined {
   if (row.lsn > appliedLsn) {
     return `its row claims LSN ${row.lsn}, but the table has applied only ${appliedLsn}`;
