@@ -19,7 +19,7 @@ import { Node } from '../node/node.ts';
 import type { AccessToken } from '../protocol/access-token.ts';
 import { quotasOf } from '../protocol/quota.ts';
 import { RedisSupport } from '../redis/primary/redis-support.ts';
-import { redisRoutes } from '../redis/routes/redis-routes.ts';
+import { redisCalls, redisRoutes } from '../redis/routes/redis-routes.ts';
 import { sqliteStores } from '../storage/store-provider.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
@@ -111,8 +111,9 @@ export async function startServedNode({
   slowCalls.thresholdMs = config.slowCallMs;
   metrics.readTrafficFrom(() => ({ byToken: meter.totals(), slowCallCount: slowCalls.count }));
   const accounting = new CallAccounting(meter, slowCalls, node.writes);
-  const { addedCalls, extendRouter } = redisRoutes(RedisSupport.of(node));
-  const calls = new DataCalls({ node, addedCalls, accounting, clock, logger, requestBodies, metrics });
+  const redis = RedisSupport.of(node);
+  const extension = redisCalls(redis);
+  const calls = new DataCalls({ node, extension, accounting, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
   const ownHosts = ({ allowedHosts }: Config): readonly string[] => [
     ...allowedHosts,
@@ -131,7 +132,7 @@ export async function startServedNode({
       calls,
       accounting,
       streams,
-      extendRouter,
+      addedRoutes: redisRoutes(redis, clock),
       bodyIdleMs: changed.bodyIdleMs,
     }).callback();
   // The current request handler. `applyConfig` replaces it with a new one, which is cheap to build. Requests

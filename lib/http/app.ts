@@ -7,45 +7,60 @@
  * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token and
  *   its prefixes, and the origin of a write.
  * - `strayInputCheck` refuses or warns about a parameter in the wrong place or spelling.
- * - The router runs the matching route. If there is none, `unrouted` responds with 404 or 405.
+ * - `dispatch` runs the route.
  */
-import { createRequire } from 'node:module';
+import Koa from 'koa';
+
+import { BodyBudget } from '../base/body-budget.ts';
 import { messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { PacedClock } from '../env/time/paced-clock.ts';
-import { assertScopes } from './access/route-scopes.ts';
 import { WriteGuard } from './access/write-guard.ts';
-import type { HttpState, RouteOptions } from './http-context.ts';
+import type { HttpState, KoaRoute, RouteOptions } from './http-context.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
+import { dispatch } from './middleware/dispatch.ts';
 import { metering } from './middleware/metering.ts';
 import { strayInputCheck } from './middleware/stray-input-check.ts';
 import { tokenTracking } from './middleware/token-tracking.ts';
-import { unrouted } from './middleware/unrouted.ts';
-import { addConsoleRoute } from './routes/console.ts';
-import { addDataRoutes } from './routes/data.ts';
-import { addExportRoute } from './routes/export.ts';
-import { addHistoryRoute } from './routes/history.ts';
-import { addImportRoutes } from './routes/import.ts';
-import { addKeysRoute } from './routes/keys.ts';
-import { addNodeRoutes } from './routes/nodes.ts';
-import { addOpenApiRoute } from './routes/openapi.ts';
-import { addOperationRoutes } from './routes/operations.ts';
-import { addStatusRoutes } from './routes/status.ts';
-import { addTrafficRoute } from './routes/traffic.ts';
-import { addUndoRoute } from './routes/undo.ts';
-import { addUsageRoute } from './routes/usage.ts';
-import { addWatchRoute } from './routes/watch.ts';
-import type * as KoaRouter from '@koa/router';
-import Koa from 'koa';
+import { RouteTable } from './route.ts';
+import { consoleRoute } from './routes/console.ts';
+import { koaRouteOf } from './routes/data.ts';
+import { EXPORT } from './routes/export.ts';
+import { ForwardedWrites } from './routes/forwarded-writes.ts';
+import { HISTORY } from './routes/history.ts';
+import { IMPORT_ROUTES } from './routes/import.ts';
+import { DELETE_KEYS } from './routes/keys.ts';
+import { NODE_ROUTES } from './routes/nodes.ts';
+import { openApiRoute } from './routes/openapi.ts';
+import { OPERATION_ROUTES } from './routes/operations.ts';
+import { STATUS_ROUTES } from './routes/status.ts';
+import { TRAFFIC } from './routes/traffic.ts';
+import { UNDO } from './routes/undo.ts';
+import { USAGE } from './routes/usage.ts';
+import { WATCH } from './routes/watch.ts';
 
-/**
- * The router is loaded with `require`. Its ES module build imports node:http in a way that adds 5% to the
- * start-up time (see env/network/node-http.ts).
- */
-const { Router } = createRequire(import.meta.url)('@koa/router') as typeof KoaRouter;
+export function koaRoutes(): readonly KoaRoute[] {
+  return [
+    EXPORT,
+    DELETE_KEYS,
+    USAGE,
+    WATCH,
+    UNDO,
+    HISTORY,
+    TRAFFIC,
+    consoleRoute(),
+    openApiRoute(),
+    ...IMPORT_ROUTES,
+    ...STATUS_ROUTES,
+    ...NODE_ROUTES,
+    ...OPERATION_ROUTES,
+  ];
+}
 
-export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' | 'lingerMs'> {
+type OwnOptions = 'routes' | 'forwardedWrites' | 'watchPieces' | 'bodyIdleMs' | 'stallMs' | 'lingerMs';
+
+export interface AppOptions extends Omit<RouteOptions, OwnOptions> {
   /**
    * The node's own host names, as `name` or `name:port`: the advertised host, the listen host and any that
    * the operator adds. Loopback names are always allowed.
@@ -61,8 +76,8 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
    */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;
-  /** Adds the routes of the node's extension. */
-  readonly extendRouter?: (router: KoaRouter.Router<HttpState>, options: RouteOptions) => void;
+  /** The Koa routes of the node's extension. */
+  readonly addedRoutes?: readonly KoaRoute[];
 }
 
 export function createApp({
@@ -70,21 +85,19 @@ export function createApp({
   bodyIdleMs = LIMITS.bodyIdleMs,
   answerIdleMs = LIMITS.answerIdleMs,
   lingerMs = LINGER_MS,
-  extendRouter,
+  addedRoutes = [],
   ...shared
 }: AppOptions): Koa<HttpState> {
   const options: RouteOptions = {
     ...shared,
+    routes: new RouteTable([...shared.calls.all.map(koaRouteOf), ...koaRoutes(), ...addedRoutes]),
+    forwardedWrites: new ForwardedWrites(shared),
+    watchPieces: new BodyBudget(LIMITS.watchPiecesBytesMax),
     clock: new PacedClock(shared.clock),
     bodyIdleMs,
     stallMs: answerIdleMs,
     lingerMs,
   };
-
-  const router = new Router<HttpState>({ sensitive: true, strict: true });
-  for (const addRoutes of ROUTES) addRoutes(router, options);
-  extendRouter?.(router, options);
-  assertScopes(router);
 
   const app = new Koa<HttpState>();
   app.use(metering(options));
@@ -92,8 +105,7 @@ export function createApp({
   app.use(admission(options, new WriteGuard(allowedHosts)));
   app.use(tokenTracking(options));
   app.use(strayInputCheck(options));
-  app.use(router.routes());
-  app.use(unrouted);
+  app.use(dispatch(options));
   // Log broken connections at debug level. Without this listener, Koa would print each of them.
   app.on('error', (error: unknown) =>
     options.logger.debug('a connection broke', { error: messageOf(error) }),
@@ -101,20 +113,4 @@ export function createApp({
   return app;
 }
 
-const ROUTES = [
-  addDataRoutes,
-  addExportRoute,
-  addKeysRoute,
-  addUsageRoute,
-  addWatchRoute,
-  addImportRoutes,
-  addUndoRoute,
-  addHistoryRoute,
-  addStatusRoutes,
-  addTrafficRoute,
-  addConsoleRoute,
-  addOpenApiRoute,
-  addNodeRoutes,
-  addOperationRoutes,
-];
 const LINGER_MS = 5_000;

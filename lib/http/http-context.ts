@@ -11,11 +11,23 @@ import type { OpenStreams } from './connection/open-streams.ts';
 import type { CallAccounting } from './data/call-accounting.ts';
 import type { DataCalls } from './data/data-calls.ts';
 import type { RequestTarget } from './request/request-target.ts';
+import type { Route, RouteTable } from './route.ts';
+import type { ForwardedWrites } from './routes/forwarded-writes.ts';
+
+export interface KoaRoute extends Route {
+  readonly handle: (ctx: HttpContext, options: RouteOptions) => Promise<void> | void;
+  /** Set if OPTIONS counts as GET. HAProxy's health checks use it by default. */
+  readonly isHealthCheck?: true;
+  /** Clients provoke this status on purpose, so it is not counted as a refusal. */
+  readonly probeStatus?: number;
+}
 
 /** The per-request state that middleware stores in `ctx.state` for later middleware and for the routes. */
 export interface HttpState {
   /** The parsed request target. The admission middleware sets it before any route runs. */
   target: RequestTarget;
+  /** Undefined if no route has the request's method and path. */
+  route: KoaRoute | undefined;
   /**
    * Returns the current guard that checks access tokens. The admission middleware sets this field. If a
    * request had to wait, its route checks the token again, because the token may have been revoked meanwhile.
@@ -38,6 +50,7 @@ export type HttpMiddleware = Koa.Middleware<HttpState>;
 /** The services and settings that routes and middleware receive from the application. */
 export interface RouteOptions extends Lingering {
   readonly node: NodeApi;
+  readonly routes: RouteTable<KoaRoute>;
   readonly streams: OpenStreams;
   readonly logger: Logger;
   /** A client that reads nothing of its response for this long is disconnected. */
@@ -49,6 +62,9 @@ export interface RouteOptions extends Lingering {
   /** Executes data requests such as `/get` and `/set`. Connections that bypass Koa use the same instance. */
   readonly calls: DataCalls;
   readonly accounting: CallAccounting;
+  readonly forwardedWrites: ForwardedWrites;
   readonly requestBodies: BodyBudget;
+  /** The memory for large pieces of `/watch` responses. */
+  readonly watchPieces: BodyBudget;
   readonly bodyIdleMs: number;
 }

@@ -23,7 +23,7 @@ import { MemoryNode, type MemoryNodeOptions } from './memory-node.ts';
 import { NodeStubs } from './node-stubs.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
 import { RedisSupport } from '../../lib/redis/primary/redis-support.ts';
-import { redisRoutes } from '../../lib/redis/routes/redis-routes.ts';
+import { redisCalls, redisRoutes } from '../../lib/redis/routes/redis-routes.ts';
 
 export interface TestServerOptions {
   readonly clock?: Clock;
@@ -92,9 +92,9 @@ export class TestServer {
     const certificates = tls.clientCas === undefined ? undefined : new CertificateGuard(clock);
     const meter = new TrafficMeter({ clock, random: new RealRandom() });
     const accounting = new CallAccounting(meter, new SlowCalls(clock, logger), node.writes);
-    const routes = node.extension && redisRoutes(RedisSupport.of(node));
+    const redis = node.extension && RedisSupport.of(node);
     const calls = new DataCalls({
-      ...routes,
+      extension: redis && redisCalls(redis),
       accounting,
       node,
       clock,
@@ -103,7 +103,7 @@ export class TestServer {
       ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }),
     });
     const handler = createApp({
-      ...routes,
+      addedRoutes: redis ? redisRoutes(redis, clock) : [],
       node,
       clock,
       logger,

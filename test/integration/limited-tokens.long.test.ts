@@ -3,12 +3,12 @@ import { randomUUID } from 'node:crypto';
 import { rename, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { connect } from '../../lib/client/index.ts';
-import { ROUTE_SCOPES } from '../../lib/http/access/route-scopes.ts';
 import {
   EVALUATOR_VERSION,
   type RedisRequest,
   type RedisResponse,
 } from '../../lib/redis/protocol/redis-document.ts';
+import { DECLARED_ROUTES } from '../http/declared-routes.ts';
 import { type Answer, type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 
 const secretOf = (word: string): string => word.padEnd(40, '0');
@@ -216,7 +216,7 @@ describe('an access token that is limited to prefixes', () => {
     await tryEverywhere(foreign, expectRefusal);
     await tryEverywhere(TOO_WIDE, expectRefusal);
 
-    for (const [route, scope] of Object.entries(ROUTE_SCOPES)) {
+    for (const [route, { scope }] of DECLARED_ROUTES) {
       if (scope === 'open' || route in foreign || route in TOO_WIDE || KEYLESS.includes(route)) continue;
       if (route === DECLINING) continue;
       expect(scope, `this test has no attempt for ${route}`).to.be.oneOf(['admin', 'replication']);

@@ -8,7 +8,6 @@ import { type AccessToken, type Scope, covers } from '../../protocol/access-toke
 import type { TokenTraffic } from '../../protocol/traffic-document.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { Grant } from './grant.ts';
-import { scopeOf } from './route-scopes.ts';
 import { TokenUse } from './token-use.ts';
 
 interface KnownToken {
@@ -16,8 +15,8 @@ interface KnownToken {
   readonly grant: Grant;
 }
 
-/** The grant with which each request behind Koa began. It outlives the guard, which a reload replaces. */
-const admitted = new WeakMap<IncomingMessage, Grant>();
+/** What each request behind Koa needed and was granted. It outlives the guard, which a reload replaces. */
+const admitted = new WeakMap<IncomingMessage, { readonly needed: Scope | 'open'; readonly grant: Grant }>();
 
 export class AccessGuard {
   /**
@@ -88,21 +87,16 @@ export class AccessGuard {
   /** Checks a request like `check`, and remembers its grant for `allowsStill`. */
   admit(request: IncomingMessage, needed: Scope | 'open'): Grant {
     const grant = this.check(request.headers.authorization, needed);
-    admitted.set(request, grant);
+    admitted.set(request, { needed, grant });
     return grant;
   }
 
-  /**
-   * Returns whether the access token of a running request is still accepted, and has lost none of its keys.
-   *
-   * The request's `url` must be just its route, such as `/get/` without the key. The code in
-   * middleware/admission.ts shortens `url` to that form before any route runs.
-   */
+  /** Returns whether the token of an admitted request is still accepted, and has lost none of its keys. */
   allowsStill(request: IncomingMessage): boolean {
-    const { method, url, headers } = request;
+    const before = admitted.get(request);
+    if (before === undefined) return true;
     try {
-      const grant = this.check(headers.authorization, scopeOf(method!, url!) ?? 'open');
-      return grant.includes(admitted.get(request) ?? grant);
+      return this.check(request.headers.authorization, before.needed).includes(before.grant);
     } catch {
       return false;
     }

@@ -16,9 +16,9 @@ import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { type DataCall, DataRequest, type Requester } from '../data/data-request.ts';
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from '../request/idempotency-key.ts';
-import { ROUTE_PARAMETERS, type RouteParameters } from '../request/route-parameters.ts';
 import { strayInputIn } from '../request/stray-input.ts';
 import { RequestHead } from '../data/request-head.ts';
+import { methodsOf } from '../route.ts';
 
 /** The reasons why `RequestReader` leaves a request to node:http, which then serves or refuses it. */
 export const FOREIGN_REASONS = [
@@ -160,7 +160,7 @@ export class RequestReader {
         : parseFields(bytes.subarray(fieldsStart, end), start.takesBody);
     if (typeof fields === 'string') return fields;
     const head = new RequestHead(start.method, start.call, text.slice(0, searchEnd - keyEnd), fields.headers);
-    if (start.parameters !== undefined && strayInputIn(start.parameters, head) !== undefined) return 'field';
+    if (strayInputIn(start.call, head) !== undefined) return 'field';
     const read = {
       rest: Buffer.from(rest, 'latin1'),
       afterIdempotencyKey:
@@ -205,8 +205,6 @@ export interface Start {
   readonly index: number;
   readonly call: DataCall;
   readonly method: string;
-  /** Undefined if the route needs no check for stray input. */
-  readonly parameters: RouteParameters | undefined;
   readonly takesKey: boolean;
   readonly takesBody: boolean;
   readonly text: string;
@@ -215,19 +213,14 @@ export interface Start {
 
 export function startsOf(calls: readonly DataCall[]): readonly Start[] {
   return calls
-    .flatMap((call) =>
-      call.methods
-        .flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
-        .map((method) => ({ call, method })),
-    )
+    .flatMap((call) => methodsOf(call).map((method) => ({ call, method })))
     .map(({ call, method }, index) => {
-      const text = `${method} ${call.route}`;
+      const text = `${method} ${call.path}`;
       return {
         index,
         call,
         method,
-        parameters: ROUTE_PARAMETERS.get(text),
-        takesKey: call.route.endsWith('/'),
+        takesKey: call.path.endsWith('/'),
         takesBody: call.bodies !== 'none',
         text,
         bytes: Buffer.from(text),

@@ -14,6 +14,7 @@ import {
   withReplay,
   writtenKind,
 } from '../answer/data-answer.ts';
+import { keysInBody } from '../access/prefix-rules.ts';
 import { ByteWriter } from '../answer/byte-writer.ts';
 import {
   type DocumentShape,
@@ -26,16 +27,31 @@ import {
 } from '../../protocol/json-document.ts';
 import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
+import { MIN_HEADER, WRITE_PARAMETERS } from '../request/parameters.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey } from '../request/idempotency-key.ts';
-import type { CallContext, DataRequest } from './data-request.ts';
+import type { DataCall, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
-import { type ParsedWrite, WriteCall } from './write-call.ts';
+import { type ParseWrite, type ParsedWrite, WriteCall } from './write-call.ts';
 
-export const BATCH_BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
+const BATCH_BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
 
-export function batch(request: DataRequest, calls: CallContext): void {
-  new WriteCall(request, calls).begin(parse, BATCH_BOUNDS);
+export function batchCall(parseBody: ParseWrite = parse): DataCall {
+  return {
+    methods: ['POST'],
+    path: '/batch',
+    scope: 'client-write',
+    prefixRule: keysInBody,
+    query: WRITE_PARAMETERS,
+    input: {
+      headers: [MIN_HEADER, 'Idempotency-Key', 'Shiplog-Fill', 'Shiplog-Turn'],
+      fields: [...COUNTING_PARAMETERS, ...CONDITION_FIELDS, 'force'],
+      body: 'parsed',
+    },
+    bodies: 'of writes',
+    admit: admitBatch,
+    answer: (request, calls) => new WriteCall(request, calls).begin(parseBody, BATCH_BOUNDS),
+  };
 }
 
 /**
@@ -44,7 +60,7 @@ export function batch(request: DataRequest, calls: CallContext): void {
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
-  void [head.writing, checkIdempotencyKey(head), head.bodyKind, head.keyReservation];
+  void [head.parameters, checkIdempotencyKey(head), head.bodyKind, head.keyReservation];
 }
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
@@ -71,7 +87,7 @@ export function batchOf(
   return {
     kind: 'batch',
     writes,
-    durability: head.writing.durability,
+    durability: head.parameters.durability,
     quotaName: grant.quotaName,
     keyReservation: head.keyReservation,
     hooks,

@@ -51,7 +51,7 @@ export class CallAccounting {
     const invalidation =
       isRead || firstKey === undefined ? undefined : this.#writes.invalidationWaitOf(firstKey, beganMs);
     this.slowCalls.log({
-      call: request.call.route.replaceAll('/', ''),
+      call: request.call.path.replaceAll('/', ''),
       key: firstKey ?? request.keyText(),
       token: request.grant.label,
       address: request.head.isForwarded ? null : request.requester.address,

@@ -15,88 +15,52 @@ import type { BulkHistogram, Metrics } from '../../env/observe/metrics.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { refuseLimited } from '../access/prefix-rules.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
-import { COUNTING_PARAMETERS } from '../request/counting.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { RequestWarnings } from '../traffic/request-warnings.ts';
-import { admitBatch, batch } from './batch.ts';
+import { batchCall } from './batch.ts';
 import type { CallAccounting } from './call-accounting.ts';
 import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
-import { del } from './del.ts';
-import { get } from './get.ts';
-import { admitIncrement, incr } from './incr.ts';
-import { KEYS_PARAMETERS, keys } from './keys.ts';
-import { mget } from './mget.ts';
-import { admitWrite } from './one-key.ts';
-import { isPlainSet, set } from './set.ts';
-import { admitTouch, touch } from './touch.ts';
+import { DEL } from './del.ts';
+import { GET } from './get.ts';
+import { INCR } from './incr.ts';
+import { KEYS } from './keys.ts';
+import { MGET } from './mget.ts';
+import { SET } from './set.ts';
+import { TOUCH } from './touch.ts';
+import type { ParseWrite } from './write-call.ts';
 import { routeAtOnce } from './write-route.ts';
-import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
 
-export const DATA_CALLS: readonly DataCall[] = [
-  { route: '/get/', methods: ['GET'], bodies: 'none', isRead: true, answer: get },
-  {
-    route: '/set/',
-    methods: ['POST', 'PUT'],
-    bodies: 'of writes',
-    admit: admitWrite,
-    answer: set,
-    parameters: ['ttl'],
-    mayQueue: isPlainSet,
-  },
-  { route: '/del/', methods: ['DELETE'], bodies: 'none', admit: admitWrite, answer: del },
-  {
-    route: '/touch/',
-    methods: ['POST'],
-    bodies: 'none',
-    admit: admitTouch,
-    answer: touch,
-    parameters: ['ttl'],
-  },
-  {
-    route: '/incr/',
-    methods: ['POST'],
-    bodies: 'none',
-    admit: admitIncrement,
-    answer: incr,
-    parameters: COUNTING_PARAMETERS,
-  },
-  {
-    route: '/mget',
-    methods: ['POST'],
-    bodies: 'of reads',
-    isRead: true,
-    admit: ({ head }) => [
-      head.reading,
-      head.bodyKind,
-      acceptsBase64(head.query),
-      head.query.flag('values'),
-      head.query.flag('facts'),
-      head.query.flag('absence'),
-    ],
-    answer: mget,
-    parameters: [BYTES_PARAMETER, 'values', 'facts', 'absence'],
-  },
-  {
-    route: '/keys',
-    methods: ['GET'],
-    bodies: 'none',
-    isRead: true,
-    answer: keys,
-    parameters: KEYS_PARAMETERS,
-  },
-  { route: '/batch', methods: ['POST'], bodies: 'of writes', admit: admitBatch, answer: batch },
-];
+/** What a node's extension adds to the data calls. */
+export interface CallExtension {
+  readonly calls: readonly DataCall[];
+  /** Parses the body of `/batch`, with the fields that the extension adds to it. */
+  readonly parseBatch: ParseWrite;
+}
+
+export function dataCalls(extension?: CallExtension): readonly DataCall[] {
+  return [
+    GET,
+    SET,
+    DEL,
+    TOUCH,
+    INCR,
+    MGET,
+    KEYS,
+    batchCall(extension?.parseBatch),
+    ...(extension?.calls ?? []),
+  ];
+}
 
 export interface DataCallsOptions {
   readonly node: DataNode;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
-  /** The calls of the node's extension. One replaces the call of the same route. */
-  readonly addedCalls?: readonly DataCall[];
+  readonly extension?: CallExtension | undefined;
   readonly accounting?: CallAccounting;
   readonly metrics?: Pick<Metrics, 'callSeconds'>;
   /** The memory budget for large responses (64 KiB or more) that are not sent yet. Default: 256 MiB. */
@@ -121,8 +85,7 @@ export class DataCalls implements CallContext {
   #lastAnswer: DataAnswer | undefined;
 
   constructor(options: DataCallsOptions) {
-    const calls = [...DATA_CALLS, ...(options.addedCalls ?? [])];
-    this.all = [...new Map(calls.map((call) => [call.route, call])).values()];
+    this.all = dataCalls(options.extension);
     this.node = options.node;
     this.clock = new PacedClock(options.clock);
     this.largeAnswers = options.largeAnswers ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
@@ -130,7 +93,7 @@ export class DataCalls implements CallContext {
     this.#accounting = options.accounting;
     this.#logger = options.logger;
     this.#seconds = new Map(
-      this.all.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]),
+      this.all.map((call) => [call, options.metrics?.callSeconds(call.path.replaceAll('/', ''))]),
     );
     this.#writeBodies = options.requestBodies;
   }
@@ -252,6 +215,6 @@ export class DataCalls implements CallContext {
  * @throws ShiplogError
  */
 function admit(request: DataRequest): void {
-  if (request.grant.isLimited) request.head.prefixRule(request.grant, request);
+  if (request.grant.isLimited) (request.call.prefixRule ?? refuseLimited)(request.grant, request);
   request.call.admit?.(request);
 }

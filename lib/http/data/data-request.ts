@@ -9,6 +9,7 @@ import type { StampedRequest } from '../answer/step-stamp.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import type { Client } from '../access/client.ts';
 import { decodeKey } from '../request/key.ts';
+import type { Route } from '../route.ts';
 import type { RequestWarnings } from '../traffic/request-warnings.ts';
 import type { RequestHead } from './request-head.ts';
 
@@ -31,12 +32,8 @@ export interface Requester extends Client {
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void;
 }
 
-/** Describes one data route, such as `/get/` or `/batch`. */
-export interface DataCall {
-  /** The route's path, such as `/batch` or `/get/`. If it ends with a slash, a key follows it in the URL. */
-  readonly route: string;
-  /** The HTTP methods that the route accepts. A route that accepts GET also accepts HEAD. */
-  readonly methods: readonly string[];
+/** A route whose requests may bypass Koa, such as `/get/` or `/batch`. */
+export interface DataCall extends Route {
   /**
    * Selects the memory budget for request bodies. Reads have their own budget, so that a read-only client
    * can't use up the memory for writes.
@@ -53,8 +50,6 @@ export interface DataCall {
    * it is done, which avoids the cost of a promise.
    */
   readonly answer: (request: DataRequest, calls: CallContext) => DataAnswer | Promise<DataAnswer> | void;
-  /** Lists the query parameters that this call takes in addition to the common ones. */
-  readonly parameters?: readonly string[];
   /**
    * Returns whether this request may overlap with others on its connection. If that is true of two pipelined
    * requests in a row, the second starts before the first is answered.

@@ -3,6 +3,7 @@ import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../pro
 import type { Position } from '../../protocol/position.ts';
 import { isBinary } from '../../protocol/value.ts';
 import type { ReadResult, Reads } from '../../services/read-api.ts';
+import { keyInPath } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import {
   type DataAnswer,
@@ -17,7 +18,8 @@ import { jsonOf, rangeOf } from '../answer/json-value.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, reserveIfLarge, untilTurn } from '../answer/large-answer.ts';
 import { evaluateRead } from '../request/conditions.ts';
 import { BINARY_TYPE, acceptsOnlyText } from '../request/media-type.ts';
-import type { CallContext, DataRequest } from './data-request.ts';
+import { READ_PARAMETERS } from '../request/parameters.ts';
+import type { CallContext, DataCall, DataRequest } from './data-request.ts';
 import {
   isFresh,
   isReplicated,
@@ -29,14 +31,25 @@ import {
 
 type Answering = DataAnswer | Promise<DataAnswer>;
 
-export function get(request: DataRequest, calls: CallContext): Answering {
+export const GET: DataCall = {
+  methods: ['GET'],
+  path: '/get/',
+  scope: 'client-read',
+  prefixRule: keyInPath,
+  query: READ_PARAMETERS,
+  bodies: 'none',
+  isRead: true,
+  answer: get,
+};
+
+function get(request: DataRequest, calls: CallContext): Answering {
   const { node } = calls;
   const {
-    head: { reading },
+    head: { parameters: asked },
     key,
   } = request;
   calls.noteKey(request, key);
-  if (!isFresh(node, reading)) return readAfter(untilShown(request, node, reading), request, calls, false);
+  if (!isFresh(node, asked)) return readAfter(untilShown(request, node, asked), request, calls, false);
   const cached = cachedRow(node.reads, key);
   if (cached !== undefined) return whenEverywhere(cached ?? undefined, request, calls, false);
   const text = textOf(key);

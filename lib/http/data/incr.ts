@@ -1,12 +1,27 @@
 /** `POST /incr/KEY` adds to a number, and responds with the new value. */
 import { textOf } from '../../protocol/operation-codec.ts';
-import type { CallContext, DataRequest } from './data-request.ts';
-import { admitWrite, singleWrite, emptyBodyBounds, refuseBody } from './one-key.ts';
+import { keyInPath } from '../access/prefix-rules.ts';
+import { COUNTING_PARAMETERS } from '../request/counting.ts';
+import { WRITE_PARAMETERS } from '../request/parameters.ts';
+import type { CallContext, DataCall, DataRequest } from './data-request.ts';
+import { ONE_KEY_HEADERS, admitWrite, singleWrite, emptyBodyBounds, refuseBody } from './one-key.ts';
 import { WriteCall } from './write-call.ts';
 
 const BODY_HINT = 'pass the amount in the query, as in ?by=5';
 
-export function incr(request: DataRequest, calls: CallContext): void {
+export const INCR: DataCall = {
+  methods: ['POST'],
+  path: '/incr/',
+  scope: 'client-write',
+  prefixRule: keyInPath,
+  query: [...WRITE_PARAMETERS, ...COUNTING_PARAMETERS],
+  input: { headers: ONE_KEY_HEADERS, body: 'parsed' },
+  bodies: 'none',
+  admit: admitIncrement,
+  answer: incr,
+};
+
+function incr(request: DataRequest, calls: CallContext): void {
   const { by, max, ttlMs, windowMs } = request.head.counting;
   new WriteCall(request, calls).begin(
     (call) => singleWrite(call, { kind: 'increment', key: textOf(request.key), by, max, ttlMs, windowMs }),
@@ -14,8 +29,7 @@ export function incr(request: DataRequest, calls: CallContext): void {
   );
 }
 
-/** Validates an increment before it begins, and throws a ShiplogError if it is invalid. */
-export function admitIncrement(request: DataRequest): void {
+function admitIncrement(request: DataRequest): void {
   admitWrite(request);
   void request.head.counting;
   refuseBody(request.head, BODY_HINT);

@@ -8,28 +8,41 @@ import type { KeyDetail } from '../../protocol/key-range.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { KeyList, KeyListRequest } from '../../services/read-api.ts';
+import { rangeInQuery } from '../access/prefix-rules.ts';
 import { shownValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
-import type { CallContext, DataRequest } from './data-request.ts';
+import type { CallContext, DataCall, DataRequest } from './data-request.ts';
 import { untilEverywhere, untilPrefixShown } from './until-shown.ts';
-import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
+import { BYTES_PARAMETER, READ_PARAMETERS, acceptsBase64 } from '../request/parameters.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values', 'types'] as const;
-export const KEYS_PARAMETERS = [
-  ...RANGE_PARAMETERS,
-  ...PAGE_PARAMETERS,
-  'count',
-  'pages',
-  'rows',
-  BYTES_PARAMETER,
-];
 
-export async function keys(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
+export const KEYS: DataCall = {
+  methods: ['GET'],
+  path: '/keys',
+  scope: 'client-read',
+  prefixRule: rangeInQuery,
+  query: [
+    ...READ_PARAMETERS,
+    ...RANGE_PARAMETERS,
+    ...PAGE_PARAMETERS,
+    'count',
+    'pages',
+    'rows',
+    BYTES_PARAMETER,
+  ],
+  input: { body: 'ignored', selectors: [...RANGE_PARAMETERS, 'after', 'limit'] },
+  bodies: 'none',
+  isRead: true,
+  answer: keys,
+};
+
+async function keys(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   const { node, largeAnswers } = calls;
-  const { reading, query: asked, format } = request.head;
+  const { parameters, query: asked, format } = request.head;
   if (asked.has('rows')) return storedKeys(request, calls);
   const wanted = pageOf(asked, format);
   const hasBase64 = acceptsBase64(asked);
@@ -42,7 +55,7 @@ export async function keys(request: DataRequest, calls: CallContext): Promise<Da
     );
   }
   checkDetail(asked, format);
-  await untilPrefixShown(request, node, wanted.prefix ?? '', reading);
+  await untilPrefixShown(request, node, wanted.prefix ?? '', parameters);
   const answer = (position: Position, lines: () => string, document: () => object): DataAnswer =>
     documentAnswer(
       format,
@@ -80,7 +93,7 @@ export async function keys(request: DataRequest, calls: CallContext): Promise<Da
  * `next` of the previous answer.
  */
 async function storedKeys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
-  const { reading, query: asked } = request.head;
+  const { parameters, query: asked } = request.head;
   const range = asked.keyTexts(RANGE_PARAMETERS);
   const cursor = asked.matching(
     'rows',
@@ -90,7 +103,7 @@ async function storedKeys(request: DataRequest, { node, largeAnswers }: CallCont
   const [fromRowId, throughRowId] = cursor.split('-').map(Number) as [number, number];
   const rows = cursor === 'all' ? undefined : { fromRowId, throughRowId };
   const limit = limitOf(asked.get('limit'));
-  await untilPrefixShown(request, node, range.prefix ?? '', reading);
+  await untilPrefixShown(request, node, range.prefix ?? '', parameters);
   const { position, keys: found, next } = await node.reads.listStoredKeys({ ...range, rows, limit });
   await untilEverywhere(request, node, position.lsn, '');
   const document = {

@@ -12,13 +12,14 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { ReadResult, Reads } from '../../services/read-api.ts';
+import { keysInBody } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
-import type { CallContext, DataNode, DataRequest } from './data-request.ts';
+import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
 import {
   isReplicated,
@@ -27,12 +28,31 @@ import {
   untilFillsShown,
   untilShown,
 } from './until-shown.ts';
-import { acceptsBase64 } from '../request/parameters.ts';
+import { BYTES_PARAMETER, READ_PARAMETERS, acceptsBase64 } from '../request/parameters.ts';
 
 /** A key's row. It has no value if the request says `values=false`. */
 type Found = Omit<ReadResult, 'value'> & { readonly value: Value | undefined };
 
-export async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
+export const MGET: DataCall = {
+  methods: ['POST'],
+  path: '/mget',
+  scope: 'client-read',
+  prefixRule: keysInBody,
+  query: [...READ_PARAMETERS, BYTES_PARAMETER, 'values', 'facts', 'absence'],
+  bodies: 'of reads',
+  isRead: true,
+  admit: ({ head }) => [
+    head.parameters,
+    head.bodyKind,
+    acceptsBase64(head.query),
+    head.query.flag('values'),
+    head.query.flag('facts'),
+    head.query.flag('absence'),
+  ],
+  answer: mget,
+};
+
+async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   request.keep();
   const keys = keysIn(await request.body(BOUNDS), request.head.query.flag('facts'));
   for (const key of keys) request.grant.checkKey(key);
@@ -40,7 +60,7 @@ export async function mget(request: DataRequest, calls: CallContext): Promise<Da
   for (const key of keys) calls.noteKey(request, key);
   const prefetching = calls.prefetch(request, keys);
   if (prefetching !== undefined) await prefetching;
-  await untilShown(request, calls.node, request.head.reading);
+  await untilShown(request, calls.node, request.head.parameters);
   return answerWith(keys, request, calls);
 }
 

@@ -16,9 +16,12 @@ import {
 import { rangeOf } from '../answer/json-value.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import { type RequestContent, checkIdempotencyKey } from '../request/idempotency-key.ts';
+import { MIN_HEADER } from '../request/parameters.ts';
 import type { RequestHead } from './request-head.ts';
 import type { DataRequest } from './data-request.ts';
 import type { ParsedWrite, WriteCall } from './write-call.ts';
+
+export const ONE_KEY_HEADERS = [MIN_HEADER, 'Idempotency-Key', 'If-Match', 'If-None-Match'];
 
 /**
  * Validates everything but the body. Most checks just read a getter, which throws on invalid input. If a
@@ -37,7 +40,7 @@ export function admitWrite(request: DataRequest): void {
     );
   }
   void [
-    head.writing,
+    head.parameters,
     head.expiry,
     request.key,
     head.method !== 'DELETE' && head.bodyKind,
@@ -82,7 +85,7 @@ export function singleWrite(call: WriteCall, operation: RequestedOperation): Par
       kind: 'single',
       operation,
       condition: head.writeCondition,
-      durability: head.writing.durability,
+      durability: head.parameters.durability,
       quotaName: call.request.grant.quotaName,
       request: call.idempotentRequestOf(content),
       onResult: (result) => call.respond(withReplay(answerTo(result, operation, call), result)),

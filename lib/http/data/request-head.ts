@@ -9,22 +9,16 @@ import {
 } from '../../protocol/reservation-document.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { Grant } from '../access/grant.ts';
-import { type PrefixRule, prefixRuleOf } from '../access/prefix-rules.ts';
-import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { writeConditionOf } from '../request/conditions.ts';
 import { type Counting, countingOf } from '../request/counting.ts';
 import { forwardedHeadersOf, FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import { type ValueFormat, negotiateFormat } from '../request/media-type.ts';
-import {
-  type DataParameters,
-  READ_PARAMETERS,
-  WRITE_PARAMETERS,
-  parametersOf,
-} from '../request/parameters.ts';
+import { type DataParameters, WRITE_PARAMETERS, parametersOf } from '../request/parameters.ts';
 import { Query } from '../request/query.ts';
 import { type BodyKind, bodyKindOf } from '../request/value.ts';
+import type { Route } from '../route.ts';
 
 /**
  * The head of a data request, without its key and body. Each part is parsed on first use and then cached,
@@ -44,11 +38,9 @@ export class RequestHead {
   /** True if the request has `Connection: close`. */
   readonly isLast: boolean;
   readonly idempotencyKey: string | undefined;
-  /** The names of the query parameters that this route takes in addition to the common ones. */
-  readonly #ownParameters: readonly string[];
+  readonly #declared: Route;
   #query: Query | undefined;
-  #reading: DataParameters | undefined;
-  #writing: DataParameters | undefined;
+  #parameters: DataParameters | undefined;
   #counting: Counting | undefined;
   #expiry: Expiry | 'never' | undefined;
   #format: ValueFormat | undefined;
@@ -57,7 +49,6 @@ export class RequestHead {
   #bodyKind: BodyKind | undefined;
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
-  #prefixRule: PrefixRule | undefined;
   /**
    * These two fields let repeated requests skip the checks that this head has already passed:
    * - `#admittedBy` is the guard that accepted the access token.
@@ -70,15 +61,10 @@ export class RequestHead {
   /** The grant that `#admittedBy` has returned. */
   #grant: Grant | undefined;
 
-  constructor(
-    method: string,
-    { route, parameters = [] }: { readonly route: string; readonly parameters?: readonly string[] },
-    search: string,
-    headers: IncomingHttpHeaders,
-  ) {
+  constructor(method: string, route: Route, search: string, headers: IncomingHttpHeaders) {
     this.method = method;
-    this.route = route;
-    this.#ownParameters = parameters;
+    this.route = route.path;
+    this.#declared = route;
     this.search = search;
     this.headers = headers;
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
@@ -93,7 +79,7 @@ export class RequestHead {
    */
   checkAccess(guard: AccessGuard): Grant {
     if (guard !== this.#admittedBy) {
-      this.#grant = guard.check(this.headers.authorization, scopeOf(this.method, this.route)!);
+      this.#grant = guard.check(this.headers.authorization, this.#declared.scope);
     }
     this.#admittedBy = guard;
     return this.#grant!;
@@ -113,28 +99,13 @@ export class RequestHead {
     this.#allowedBy = guard;
   }
 
-  get prefixRule(): PrefixRule {
-    return (this.#prefixRule ??= prefixRuleOf(this.method, this.route));
-  }
-
   get query(): Query {
     return (this.#query ??= new Query(this.search.slice(1)));
   }
 
-  /** The request's parameters, validated for a read. */
-  get reading(): DataParameters {
-    return (this.#reading ??= parametersOf(this.query, this.headers, [
-      ...READ_PARAMETERS,
-      ...this.#ownParameters,
-    ]));
-  }
-
-  /** The request's parameters, validated for a write. */
-  get writing(): DataParameters {
-    return (this.#writing ??= parametersOf(this.query, this.headers, [
-      ...WRITE_PARAMETERS,
-      ...this.#ownParameters,
-    ]));
+  /** The parameters that reads or writes share. Refuses a parameter that the route does not declare. */
+  get parameters(): DataParameters {
+    return (this.#parameters ??= parametersOf(this.query, this.headers, this.#declared.query ?? []));
   }
 
   /** The expiry that this write gives the key, or undefined if the key should never expire. */
@@ -157,9 +128,10 @@ export class RequestHead {
    * request that reuses the same `Idempotency-Key`.
    */
   get terms(): string {
-    const own = (name: string): string[] => (this.query.has(name) ? [`${name}=${this.query.get(name)}`] : []);
+    const own = (name: string): string[] =>
+      this.query.has(name) && !WRITE_PARAMETERS.includes(name) ? [`${name}=${this.query.get(name)}`] : [];
     return (this.#terms ??= JSON.stringify([
-      this.#ownParameters.flatMap(own).join('&'),
+      (this.#declared.query ?? []).flatMap(own).join('&'),
       this.headers['if-match'],
       this.headers['if-none-match'],
     ]).slice(1, -1));

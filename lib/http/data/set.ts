@@ -2,14 +2,29 @@
 import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import type { PlainSet } from '../../services/write-api.ts';
+import { keyInPath } from '../access/prefix-rules.ts';
+import { WRITE_PARAMETERS } from '../request/parameters.ts';
 import type { RequestHead } from './request-head.ts';
 import { storedFormWarning } from '../request/stray-input.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
-import type { CallContext, DataRequest } from './data-request.ts';
-import { contentOf, singleWrite } from './one-key.ts';
+import type { CallContext, DataCall, DataRequest } from './data-request.ts';
+import { ONE_KEY_HEADERS, admitWrite, contentOf, singleWrite } from './one-key.ts';
 import { type ParsedWrite, WriteCall } from './write-call.ts';
 
-export function set(request: DataRequest, calls: CallContext): void {
+export const SET: DataCall = {
+  methods: ['POST', 'PUT'],
+  path: '/set/',
+  scope: 'client-write',
+  prefixRule: keyInPath,
+  query: [...WRITE_PARAMETERS, 'ttl'],
+  input: { headers: [...ONE_KEY_HEADERS, 'Shiplog-Fill'], body: 'parsed' },
+  bodies: 'of writes',
+  admit: admitWrite,
+  answer: set,
+  mayQueue: isPlainSet,
+};
+
+function set(request: DataRequest, calls: CallContext): void {
   new WriteCall(request, calls).begin(parse, VALUE_BOUNDS[request.head.bodyKind]);
 }
 
@@ -17,15 +32,15 @@ export function set(request: DataRequest, calls: CallContext): void {
  * Returns whether a `/set` request is "plain": it has no condition, `ttl=keep` or `min`. Most are plain. A
  * connection may have several plain requests in flight, and they are committed in order.
  */
-export function isPlainSet(head: RequestHead): boolean {
-  return !head.isConditional && head.expiry !== 'keep' && head.writing.min === undefined;
+function isPlainSet(head: RequestHead): boolean {
+  return !head.isConditional && head.expiry !== 'keep' && head.parameters.min === undefined;
 }
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
-  if (head.bodyKind === 'form') call.warning = storedFormWarning(body!);
+  if (head.bodyKind === 'form') call.warning = storedFormWarning(SET, body!);
   // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
   // into strings.
   if (expiry !== 'keep' && isPlainSet(head)) {
@@ -57,7 +72,7 @@ function plainSetOf(
     value,
     ttlMs,
     request,
-    durability: head.writing.durability,
+    durability: head.parameters.durability,
     quotaName: call.request.grant.quotaName,
     listener: call,
   };

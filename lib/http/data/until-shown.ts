@@ -48,7 +48,7 @@ export async function untilPrefixShown(
   request: WaitingRequest,
   node: ReadingNode & Pick<NodeApi, 'fills'>,
   prefix: string,
-  freshness: Freshness = request.head.reading,
+  freshness: Freshness = request.head.parameters,
 ): Promise<void> {
   const filling = node.fills.untilShown({ prefix }, freshness.seesFills);
   if (filling !== undefined) await filling;
@@ -66,7 +66,7 @@ export function untilFillsShown(
 ): Promise<void> | undefined {
   if (!fills.mayExist || request.hasAwaitedFills) return undefined;
   request.hasAwaitedFills = true;
-  return fills.untilShown({ keys: missedKeys() }, request.head.reading.seesFills);
+  return fills.untilShown({ keys: missedKeys() }, request.head.parameters.seesFills);
 }
 
 async function waitUntilFresh(
@@ -109,7 +109,7 @@ export function untilEverywhere(
     request.earlierDoubt ??= node.step.doubt;
     return waiting.then((doubt) => {
       request.earlierDoubt ??= doubt;
-      if (doubt !== undefined && request.head.reading.isSure) throw node.step.notSure();
+      if (doubt !== undefined && request.head.parameters.isSure) throw node.step.notSure();
       verifyStep(request, node);
     });
   }
@@ -133,7 +133,7 @@ export function replicatedPosition(
   node: ReadingNode,
   dependsOnLsn: number,
 ): Position {
-  const lsn = Math.max(node.step.replicatedLsn, dependsOnLsn, request.head.reading.min?.lsn ?? 0);
+  const lsn = Math.max(node.step.replicatedLsn, dependsOnLsn, request.head.parameters.min?.lsn ?? 0);
   return node.reads.hotReads()?.history.positionOf(lsn) ?? node.reads.visiblePosition();
 }
 
@@ -143,7 +143,7 @@ export function replicatedPosition(
  * @throws ShiplogError `not-in-step` if the check fails.
  */
 export function verifyStep(request: WaitingRequest, node: ReadingNode): void {
-  if (!request.head.reading.isSure) return;
+  if (!request.head.parameters.isSure) return;
   request.isVerified = node.step.isSure;
   if (!request.isVerified) throw node.step.notSure();
 }

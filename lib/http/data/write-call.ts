@@ -77,9 +77,9 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   begin(parse: ParseWrite, bounds?: BodyBounds): void {
     const { request } = this;
     const { head, requester, call } = request;
-    if (call.route.endsWith('/')) this.noteKey(request.key);
+    if (call.path.endsWith('/')) this.noteKey(request.key);
     const route =
-      requester.readBody === undefined && head.writing.min === undefined
+      requester.readBody === undefined && head.parameters.min === undefined
         ? routeAtOnce(this.#calls.node)
         : undefined;
     if (route?.kind !== 'local') request.keep();
@@ -112,7 +112,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     const parseStartMs = clock.monotonicMs();
     this.#parsed = parse(this, body);
     if (clock.monotonicMs() - parseStartMs > SLOW_PARSE_MS) await sleep(clock, PAUSE_MS);
-    await untilShown(request, node, request.head.writing);
+    await untilShown(request, node, request.head.parameters);
     this.#dispatch(await routeOfWrite(request, node), body);
   }
 
@@ -129,7 +129,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
           node.routing.forward(route.primaryUrl, { ...write, body: cancellation() }, IGNORE_OUTCOME),
         );
       }
-      node.routing.forward(route.primaryUrl, write, this, request.head.writing.durability);
+      node.routing.forward(route.primaryUrl, write, this, request.head.parameters.durability);
     } else {
       this.respond(redirectTo(route.primaryUrl, request.target, node));
     }
@@ -166,7 +166,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     this.#stopWatchingClient?.();
     const { request, warning } = this;
     if (warning === undefined || answer.status !== 200) return this.#calls.respond(request, answer);
-    this.#calls.warnings.log(request.call.route, warning, request.grant.name, request.requester.address);
+    this.#calls.warnings.log(request.call.path, warning, request.grant.name, request.requester.address);
     this.#calls.respond(request, withHeader(answer, WARNING_HEADER, warning));
   }
 

@@ -5,13 +5,13 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import type { HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
 import { decodeKey } from '../request/key.ts';
-import { type KeysInUrl, prefixRuleOf } from '../access/prefix-rules.ts';
-import { scopeOf } from '../access/route-scopes.ts';
+import { type KeysInUrl, refuseLimited } from '../access/prefix-rules.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 
-const HEALTH_ROUTES: ReadonlySet<string> = new Set(['/livez', '/healthz', '/readyz', '/primary', '/replica']);
-
-export function admission({ access, certificates }: RouteOptions, writes: WriteGuard): HttpMiddleware {
+export function admission(
+  { routes, access, certificates }: RouteOptions,
+  writes: WriteGuard,
+): HttpMiddleware {
   return (ctx, next) => {
     const { req } = ctx;
     let target: RequestTarget;
@@ -30,16 +30,17 @@ export function admission({ access, certificates }: RouteOptions, writes: WriteG
     }
     // Show Koa only the route (such as `/get/`) as the URL, so that Koa cannot decode or normalize the key.
     ctx.url = target.route;
-    // HAProxy's health checks use OPTIONS unless they are configured otherwise.
-    if (ctx.method === 'OPTIONS' && HEALTH_ROUTES.has(target.route)) ctx.method = 'GET';
-    // An unknown route needs no permission (scope), because it is answered with 404 or 405.
-    const needed = scopeOf(ctx.method, target.route) ?? 'open';
+    if (ctx.method === 'OPTIONS' && routes.find('GET', target.route)?.isHealthCheck) ctx.method = 'GET';
+    const route = routes.find(ctx.method, target.route);
+    ctx.state.route = route;
+    // An unknown route needs no scope, because it is answered with 404 or 405.
+    const needed = route === undefined ? 'open' : route.scope;
     certificates?.check(req.socket, needed);
     ctx.state.access = access;
     const grant = access().admit(req, needed);
     ctx.state.grant = grant;
     if (req.method !== 'GET' && req.method !== 'HEAD') writes.check(req.headers, target.authority);
-    if (grant.isLimited) prefixRuleOf(ctx.method, target.route)(grant, keysIn(target));
+    if (grant.isLimited) (route?.prefixRule ?? refuseLimited)(grant, keysIn(target));
     return next();
   };
 }

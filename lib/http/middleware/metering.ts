@@ -2,14 +2,13 @@
  * Counts the requests that `DataCalls` never sees: imports, watches and the like, and those that admission refuses.
  * Their bytes are read off the socket from time to time, so that a long transfer shows while it runs.
  */
-import { scopeOf } from '../access/route-scopes.ts';
 import type { HttpContext, HttpMiddleware, HttpState, RouteOptions } from '../http-context.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { isRefusal } from '../traffic/traffic-meter.ts';
 
 const INTERVAL_MS = 5_000;
 
-export function metering({ accounting, access, clock }: RouteOptions): HttpMiddleware {
+export function metering({ routes, accounting, access, clock }: RouteOptions): HttpMiddleware {
   return (ctx, next) => {
     const { socket, headers } = ctx.req;
     const address = socket.remoteAddress ?? null;
@@ -18,12 +17,13 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
     let isCounted = false;
 
     const count = (hasEnded: boolean): void => {
-      if (!isMetered(ctx)) return;
+      if (!isMetered(ctx, routes)) return;
       const token = access().labelOf(headers.authorization);
       const counts = accounting.meter.sliceAt(clock.monotonicMs()).clients.of(token, address);
       if (!isCounted) counts.calls += 1;
       isCounted = true;
-      if (hasEnded && isRefusal(ctx.status) && !isGatewaySeekingPrimary(ctx)) counts.refusals += 1;
+      const isProbe = ctx.status === ctx.state.route?.probeStatus;
+      if (hasEnded && isRefusal(ctx.status) && !isProbe) counts.refusals += 1;
       counts.receivedBytes += Math.max(0, socket.bytesRead - bytesRead);
       counts.sentBytes += Math.max(0, socket.bytesWritten - bytesWritten);
       ({ bytesRead, bytesWritten } = socket);
@@ -38,19 +38,13 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
   };
 }
 
-/** A gateway asks any of its nodes for cache leases. A replica's 503 just tells it to find the primary. */
-function isGatewaySeekingPrimary({ state, status }: HttpContext): boolean {
-  const { target }: Partial<HttpState> = state;
-  return status === 503 && target?.route === '/borrow';
-}
-
 /** Other nodes, health checks and looks at the traffic count only if they lack the permission. */
-function isMetered({ method, headers, state, status }: HttpContext): boolean {
+function isMetered({ method, headers, state, status }: HttpContext, routes: RouteOptions['routes']): boolean {
   const { target, isDataCall }: Partial<HttpState> = state;
   if (isDataCall) return false;
   if (target === undefined || status === 401 || status === 403) return true;
   // The replica has counted a forwarded request, under the address of its client.
   if (headers[FORWARDED_HEADER] !== undefined) return false;
-  const scope = scopeOf(method, target.route);
+  const scope = routes.find(method, target.route)?.scope;
   return scope !== 'replication' && scope !== 'open' && target.route !== '/traffic';
 }

@@ -3,23 +3,17 @@
  * such requests to Koa, so all of them pass this check. A replica checks before it forwards.
  */
 import { ShiplogError } from '../../base/errors.ts';
-import { routeNameOf } from '../access/route-scopes.ts';
 import { WARNING_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { RequestChunks } from '../request/request-chunks.ts';
-import { ROUTE_PARAMETERS, type RouteParameters } from '../request/route-parameters.ts';
 import { SEARCHED_BYTES, strayInputIn } from '../request/stray-input.ts';
 
 export function strayInputCheck(options: RouteOptions): HttpMiddleware {
   return async (ctx, next) => {
-    const route = parametersOf(ctx);
-    if (route !== undefined && route.body !== 'options') {
-      checkStrayInput(
-        ctx,
-        options,
-        route.body === 'parsed' ? undefined : await beginningOfBody(ctx, options),
-      );
+    const body = ctx.state.route?.input?.body;
+    if (body !== undefined && body !== 'options') {
+      checkStrayInput(ctx, options, body === 'parsed' ? undefined : await beginningOfBody(ctx, options));
     }
     await next();
   };
@@ -31,16 +25,12 @@ export function strayInputCheck(options: RouteOptions): HttpMiddleware {
  */
 export function checkStrayInput(ctx: HttpContext, { calls }: RouteOptions, body?: string): void {
   const { headers, socket } = ctx.req;
-  const { target, grant } = ctx.state;
-  const stray = strayInputIn(parametersOf(ctx)!, { search: target.search, headers, body });
+  const { route, target, grant } = ctx.state;
+  const stray = strayInputIn(route!, { search: target.search, headers, body });
   if (stray === undefined) return;
   if (stray.isRefused) throw new ShiplogError('unknown-parameter', stray.message);
   ctx.set(WARNING_HEADER, stray.message);
   calls.warnings.log(target.route, stray.message, grant.name, socket.remoteAddress);
-}
-
-function parametersOf({ method, state }: HttpContext): RouteParameters | undefined {
-  return ROUTE_PARAMETERS.get(routeNameOf(method, state.target.route));
 }
 
 async function beginningOfBody(

@@ -26,6 +26,7 @@ export interface DataParameters extends Freshness {
 /** The query parameters that every read accepts, and those that every write accepts. */
 export const READ_PARAMETERS = ['min', 'wait', 'read'];
 export const WRITE_PARAMETERS = ['min', 'wait', 'ack', 'timeout'];
+export const MIN_HEADER = 'Shiplog-Min-Position';
 
 /**
  * Parses and validates a data request's parameters.

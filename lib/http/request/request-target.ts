@@ -1,6 +1,6 @@
 /**
  * Splits the raw request target into route, key and query. The key is left exactly as it was sent, and only
- * key.ts decodes it. Koa and its router see only the route, so that they cannot decode or normalize the key.
+ * key.ts decodes it. Koa sees only the route, so that it cannot decode or normalize the key.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from './host-name.ts';
@@ -13,7 +13,7 @@ export interface RequestTarget {
    */
   readonly raw: string;
   /**
-   * The path that the router matches. If a key or a name follows the route, this is only the prefix, like
+   * The route's path. If a key or a name follows the route, this is only the prefix, like
    * `/get/`.
    */
   readonly route: string;

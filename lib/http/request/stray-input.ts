@@ -10,7 +10,37 @@ import { KIB } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { type Field, LIKE_JSON, fieldsIn, outerFieldsIn } from './body-fields.ts';
 import { quoted } from './query.ts';
-import { ROUTE_PARAMETERS, type RouteParameters, parsesBody } from './route-parameters.ts';
+
+export interface RouteParameters {
+  /** The names of all query parameters that the route takes. */
+  readonly query?: readonly string[];
+  /** Every public route that changes something has this. Without it, stray input goes unnoticed. */
+  readonly input?: RouteInput;
+}
+
+/** What a route reads beside its query. */
+export interface RouteInput {
+  readonly headers?: readonly string[];
+  /** The fields of the JSON body, or of its operations or lines. */
+  readonly fields?: readonly string[];
+  /**
+   * What the route itself does with a body:
+   * - `parsed`: it stores the body, or refuses whatever it does not know in it.
+   * - `options`: the same, but the body holds the request's options.
+   * - `ignored`: it does not read the body.
+   * - `document`: the same, but REST libraries send the key's value there, whose nested fields are no parameters.
+   */
+  readonly body: 'parsed' | 'options' | 'ignored' | 'document';
+  /**
+   * Marks a read, and lists the query parameters that select its keys. Only they must be in their place, because
+   * a script may delete or copy what it gets.
+   */
+  readonly selectors?: readonly string[];
+  /** A caller may expect these parameters of a listing to narrow this route too. */
+  readonly lacks?: readonly string[];
+  /** Set if the route does not refuse unknown query parameters itself. */
+  readonly ignoresQuery?: true;
+}
 
 export interface RequestInput {
   /** The query string with its question mark, still encoded, or an empty string. */
@@ -62,27 +92,23 @@ const FOREIGN_HEADER = /^(?:from|x-(?:from|to|key|prefix))$/;
 /** A client may expect these headers to affect any write. */
 const NOTABLE_HEADER = /^(?:if-(?:match|none-match|unmodified-since)|shiplog-(?:turn|expires|position))$/;
 
-/** Maps the stem of each parameter's name to the parameter, for each route. */
-const BY_STEM = new Map(
-  [...ROUTE_PARAMETERS.values()].map((route) => [
-    route,
-    new Map(parametersOf(route).map((parameter) => [stemOf(parameter.name), parameter])),
-  ]),
-);
+const parametersByStem = new WeakMap<RouteParameters, ReadonlyMap<string, Parameter>>();
 
 /** Returns undefined if the route reads or refuses everything in the request. */
 export function strayInputIn(route: RouteParameters, input: RequestInput): StrayInput | undefined {
+  if (route.input === undefined) return undefined;
+  const { selectors, lacks = [] } = route.input;
+  const isRead = selectors !== undefined;
   let warning: string | undefined;
   for (const [place, [name, value]] of unreadFieldsIn(route, input)) {
     const stem = stemOf(name);
-    const meant = BY_STEM.get(route)!.get(stem);
-    const isLacking =
-      stem === DRY_RUN ? !route.isRead : place === 'body' && route.lacks?.includes(stem) === true;
+    const meant = parametersOf(route).get(stem);
+    const isLacking = stem === DRY_RUN ? !isRead : place === 'body' && lacks.includes(stem);
     const isParameter = meant !== undefined || isLacking;
     const isForeign = place === 'header' && FOREIGN_HEADER.test(name);
     if (isParameter && !isForeign && defiesWish(route, input, stem, value)) {
       const given = place === 'header' ? 'the request has the header' : `the ${place} has`;
-      const outcome = route.isRead ? '' : '; nothing was changed';
+      const outcome = isRead ? '' : '; nothing was changed';
       return { isRefused: true, message: `${given} ${quoted(name)}, ${adviceFor(stem, meant)}${outcome}` };
     }
     if (place === 'query') warning ??= 'this route ignores a parameter of the query';
@@ -90,14 +116,14 @@ export function strayInputIn(route: RouteParameters, input: RequestInput): Stray
       warning ??= `this route ignores the header ${name}${meant ? `, ${adviceFor(stem, meant)}` : ''}`;
     }
   }
-  if (!parsesBody(route) && input.body) warning ??= 'this route ignores the body';
+  if (!parsesBody(route.input) && input.body) warning ??= 'this route ignores the body';
   return warning === undefined ? undefined : { isRefused: false, message: warning };
 }
 
 /** Returns true if the route, by ignoring this value of a parameter, would do what the caller has ruled out. */
 function defiesWish(route: RouteParameters, input: RequestInput, stem: string, value: string): boolean {
   if (DECISIVE.get(stem)?.(value) !== true) return false;
-  const parameters = BY_STEM.get(route)!;
+  const parameters = parametersOf(route);
   if (givenValue(parameters.get(DRY_RUN), input) === 'true') return false;
   const given = givenValue(parameters.get(stem), input);
   // Two TTLs may be one duration in different units.
@@ -108,35 +134,43 @@ function defiesWish(route: RouteParameters, input: RequestInput, stem: string, v
  * Returns a warning if `/set` stores a form that seems to hold the value or a parameter as a field. That is no
  * error, because the text may really be the value.
  */
-export function storedFormWarning({ bytes, start, end }: ByteRange): string | undefined {
+export function storedFormWarning(
+  route: RouteParameters,
+  { bytes, start, end }: ByteRange,
+): string | undefined {
   const text = bytes.toString('latin1', start, Math.min(end, start + SEARCHED_BYTES));
   if (text.startsWith('value=')) return undefined;
   // Many values are JSON. Only one with both a value and a TTL looks like a request.
   const isSuspect = LIKE_JSON.test(text)
     ? text.includes('"value"') && text.includes('"ttl"')
-    : text.includes('=') && fieldsIn(text).some(([name]) => SET_STEMS.has(stemOf(name)));
+    : text.includes('=') && fieldsIn(text).some(([name]) => isMeantFor(route, stemOf(name)));
   return isSuspect
     ? 'the whole form is stored as the value; send value= as its only field, and parameters such as ttl in the query'
     : undefined;
 }
 
-const SET_STEMS = new Set(['value', DRY_RUN, ...BY_STEM.get(ROUTE_PARAMETERS.get('POST /set/')!)!.keys()]);
+function isMeantFor(route: RouteParameters, stem: string): boolean {
+  return stem === 'value' || stem === DRY_RUN || parametersOf(route).has(stem);
+}
 
 function* unreadFieldsIn(
-  route: RouteParameters,
+  { query = [], input }: RouteParameters,
   { search, headers, body = '' }: RequestInput,
 ): Generator<readonly [Place, Field]> {
-  if (route.ignoresQuery) {
-    for (const field of new URLSearchParams(search)) {
-      if (!route.query.includes(field[0])) yield ['query', field];
-    }
+  const { ignoresQuery, selectors, headers: ownHeaders = [], body: use } = input!;
+  for (const field of ignoresQuery ? new URLSearchParams(search) : []) {
+    if (!query.includes(field[0])) yield ['query', field];
   }
-  for (const name in route.isRead ? {} : headers) {
-    if (USUAL_HEADERS.has(name) || route.headers.some((own) => own.toLowerCase() === name)) continue;
+  for (const name in selectors === undefined ? headers : {}) {
+    if (USUAL_HEADERS.has(name) || ownHeaders.some((own) => own.toLowerCase() === name)) continue;
     yield ['header', [name, String(headers[name])]];
   }
-  if (parsesBody(route)) return;
-  for (const field of route.body === 'document' ? outerFieldsIn(body) : fieldsIn(body)) yield ['body', field];
+  if (parsesBody(input!)) return;
+  for (const field of use === 'document' ? outerFieldsIn(body) : fieldsIn(body)) yield ['body', field];
+}
+
+function parsesBody({ body }: RouteInput): boolean {
+  return body === 'parsed' || body === 'options';
 }
 
 /** These headers are never stray. Skipping them saves time when the fast path meets a new request head. */
@@ -159,12 +193,17 @@ function stemOf(name: string): string {
   return SYNONYMS.get(stem) ?? stem;
 }
 
-function parametersOf({ query, headers, fields = [] }: RouteParameters): readonly Parameter[] {
-  return [
-    ...headers.map((name) => ({ place: 'header', name }) as const),
-    ...fields.map((name) => ({ place: 'body', name }) as const),
-    ...query.map((name) => ({ place: 'query', name }) as const),
-  ];
+/** Returns a route's parameters by the stems of their names. */
+function parametersOf(route: RouteParameters): ReadonlyMap<string, Parameter> {
+  const known = parametersByStem.get(route);
+  if (known !== undefined) return known;
+  const { headers = [], fields = [], selectors = route.query ?? [] } = route.input!;
+  const parameters = new Map<string, Parameter>();
+  for (const name of headers) parameters.set(stemOf(name), { place: 'header', name });
+  for (const name of fields) parameters.set(stemOf(name), { place: 'body', name });
+  for (const name of selectors) parameters.set(stemOf(name), { place: 'query', name });
+  parametersByStem.set(route, parameters);
+  return parameters;
 }
 
 /** Returns the value that the request has in the parameter's right place. */

@@ -16,6 +16,9 @@ import {
 } from './parameters.ts';
 import { Query } from './query.ts';
 
+const SINGLE_PARAMETERS = [...READ_PARAMETERS, 'after', 'initial', 'values', 'limit', BYTES_PARAMETER];
+export const WATCH_PARAMETERS = ['prefix', 'key', ...SINGLE_PARAMETERS];
+
 export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
   /** True if the client accepts binary values as base64. Otherwise the first one ends the response. */
@@ -47,14 +50,7 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
     );
   }
   const parameters = new Query(other.join('&'));
-  const freshness = parametersOf(parameters, headers, [
-    ...READ_PARAMETERS,
-    'after',
-    'initial',
-    'values',
-    'limit',
-    BYTES_PARAMETER,
-  ]);
+  const freshness = parametersOf(parameters, headers, SINGLE_PARAMETERS);
   const limit = parameters.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
   const outline = headers[OUTLINE_HEADER];
   return {

@@ -1,10 +1,9 @@
-/** Serves the web console's files. They are the same on all nodes and hold no data, so they need no token. */
+/** Serves the web console's files. They need no token: they hold no data, and the user enters one there. */
 import { extname } from 'node:path';
-import type { Router } from '@koa/router';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { readConsoleFiles } from '../../env/console-files.ts';
-import type { HttpContext, HttpState } from '../http-context.ts';
+import type { HttpContext, KoaRoute } from '../http-context.ts';
 import { CONSOLE_ROUTE } from '../request/request-target.ts';
 
 const HEADERS = {
@@ -15,9 +14,9 @@ const HEADERS = {
   'Cache-Control': 'no-store',
 } as const;
 
-export function addConsoleRoute(router: Router<HttpState>): void {
+export function consoleRoute(): KoaRoute {
   let files: ReturnType<typeof readConsoleFiles> | undefined;
-  router.get(CONSOLE_ROUTE, async (ctx: HttpContext) => {
+  const handle = async (ctx: HttpContext): Promise<void> => {
     const path = ctx.state.target.raw.split('?')[0]!;
     const name = path.slice(CONSOLE_ROUTE.length) || 'index.html';
     files ??= readConsoleFiles().catch((error: unknown) => {
@@ -31,5 +30,6 @@ export function addConsoleRoute(router: Router<HttpState>): void {
     // The page's URLs are relative to `/`, but it is also served below the console's route.
     const isMovedPage = name === 'index.html' && path.startsWith(CONSOLE_ROUTE);
     ctx.body = isMovedPage ? text.replaceAll('="console/', '="') : text;
-  });
+  };
+  return { methods: ['GET'], path: CONSOLE_ROUTE, scope: 'open', handle };
 }

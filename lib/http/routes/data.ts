@@ -1,63 +1,55 @@
-/**
- * Adds the Koa routes for `/get`, `/set` and the other data calls. Most such requests bypass Koa and are
- * served by http/connection; these routes serve the rest. Both use the handlers in http/data.
- */
-import type { Router } from '@koa/router';
-
+/** Serves the data calls that the fast path (http/connection) leaves to Koa. */
 import type { DataAnswer } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { DataRequest } from '../data/data-request.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { type DataCall, DataRequest } from '../data/data-request.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import { readRequestBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { requestOf, show } from './koa-request.ts';
 
-export function addDataRoutes(
-  router: Router<HttpState>,
-  { calls, clock, bodyIdleMs, stallMs }: RouteOptions,
-): void {
-  for (const call of calls.all) {
-    router.register(call.route, [...call.methods], async (ctx: HttpContext): Promise<void> => {
-      const reservation = calls.budgetOf(call).open();
-      const { promise, resolve } = Promise.withResolvers<DataAnswer | undefined>();
-      const { head, requester: client } = requestOf(ctx, call.parameters);
-      const requester = Object.assign(client, {
-        address: ctx.req.socket.remoteAddress ?? null,
-        readBody: async (bounds: BodyBounds) => {
-          const beganMs = clock.monotonicMs();
-          let body: Buffer | undefined;
-          try {
-            body = await readRequestBody(ctx.req, ctx.res, {
-              reservation,
-              clock,
-              idleMs: bodyIdleMs,
-              ...bounds,
-            });
-            return rangeOf(body);
-          } finally {
-            request.upload = { bytes: body?.length ?? 0, durationMs: clock.monotonicMs() - beganMs };
-          }
-        },
-        onAnswer: (_request: DataRequest, answer: DataAnswer | undefined) =>
-          resolve(answer && copyOf(answer)),
-      });
-      const key = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
-      const request = new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length);
-      ctx.state.isDataCall = true;
+export function koaRouteOf(call: DataCall): KoaRoute {
+  return { ...call, handle: (ctx, options) => execute(call, ctx, options) };
+}
+
+async function execute(call: DataCall, ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const { calls, clock, bodyIdleMs, stallMs } = options;
+  const reservation = calls.budgetOf(call).open();
+  const { promise, resolve } = Promise.withResolvers<DataAnswer | undefined>();
+  const { head, requester: client } = requestOf(ctx);
+  const requester = Object.assign(client, {
+    address: ctx.req.socket.remoteAddress ?? null,
+    readBody: async (bounds: BodyBounds) => {
+      const beganMs = clock.monotonicMs();
+      let body: Buffer | undefined;
       try {
-        calls.execute(request);
-        const answer = await promise;
-        if (answer === undefined) throw new ClientGoneError();
-        if (answer.memory === undefined) show(ctx, answer);
-        else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
+        body = await readRequestBody(ctx.req, ctx.res, {
+          reservation,
+          clock,
+          idleMs: bodyIdleMs,
+          ...bounds,
+        });
+        return rangeOf(body);
       } finally {
-        // Release the memory reserved for the request body only now. The body's values stay in memory until
-        // the response is done.
-        reservation.release();
+        request.upload = { bytes: body?.length ?? 0, durationMs: clock.monotonicMs() - beganMs };
       }
-    });
+    },
+    onAnswer: (_request: DataRequest, answer: DataAnswer | undefined) => resolve(answer && copyOf(answer)),
+  });
+  const key = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
+  const request = new DataRequest(call, head, requester, key, 0, key.length, key.length, key.length);
+  ctx.state.isDataCall = true;
+  try {
+    calls.execute(request);
+    const answer = await promise;
+    if (answer === undefined) throw new ClientGoneError();
+    if (answer.memory === undefined) show(ctx, answer);
+    else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
+  } finally {
+    // Release the memory reserved for the request body only now. The body's values stay in memory until
+    // the response is done.
+    reservation.release();
   }
 }
 

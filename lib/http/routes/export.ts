@@ -2,52 +2,59 @@
  * `GET /export` sends a consistent snapshot of all keys and values, as JSON lines that `POST /import`
  * accepts. The format is in protocol/export-document.ts.
  */
-import type { Router } from '@koa/router';
-
 import { isDiskFull, messageOf, ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { Reads, TableExport } from '../../services/read-api.ts';
 import type { Grant } from '../access/grant.ts';
+import { prefixInQuery } from '../access/prefix-rules.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE, PROGRESS_PARAMETER, wantsProgress } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { untilEverywhere, untilPrefixShown, verifyStep } from '../data/until-shown.ts';
+import { READ_PARAMETERS } from '../request/parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
-export function addExportRoute(router: Router<HttpState>, options: RouteOptions): void {
+export const EXPORT: KoaRoute = {
+  methods: ['GET'],
+  path: '/export',
+  scope: 'client-read',
+  prefixRule: prefixInQuery,
+  query: [...READ_PARAMETERS, 'prefix', PROGRESS_PARAMETER],
+  input: { body: 'ignored', selectors: ['prefix'], lacks: ['from', 'before'] },
+  handle,
+};
+
+async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const { node, streams } = options;
+  ctx.set(DATA_HEADERS);
+  const request = stampedRequestOf(ctx, node);
+  const { query, parameters } = request.head;
+  const prefix = query.get('prefix') ?? '';
+  const readsOutcome = wantsProgress(query);
+  await untilPrefixShown(request, node, prefix, parameters);
+  ctx.set('Content-Type', NDJSON_TYPE);
+  if (ctx.method === 'HEAD') {
+    verifyStep(request, node);
+    ctx.status = 200;
+    ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
+    return;
+  }
 
-  router.get('/export', async (ctx: HttpContext): Promise<void> => {
-    ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['prefix', PROGRESS_PARAMETER]);
-    const { query, reading } = request.head;
-    const prefix = query.get('prefix') ?? '';
-    const readsOutcome = wantsProgress(query);
-    await untilPrefixShown(request, node, prefix, reading);
-    ctx.set('Content-Type', NDJSON_TYPE);
-    if (ctx.method === 'HEAD') {
-      verifyStep(request, node);
-      ctx.status = 200;
-      ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
-      return;
-    }
-
-    const signal = streams.open(ctx.res);
+  const signal = streams.open(ctx.res);
+  signal.throwIfAborted();
+  const { table, keys } = await openExport(node.reads, prefix, request.grant);
+  try {
+    await untilEverywhere(request, node, table.position.lsn, '');
     signal.throwIfAborted();
-    const { table, keys } = await openExport(node.reads, prefix, request.grant);
-    try {
-      await untilEverywhere(request, node, table.position.lsn, '');
-      signal.throwIfAborted();
-      ctx.set(POSITION_HEADER, formatPosition(table.position));
-      ctx.status = 200;
-      ctx.respond = false;
-      await send(ctx, table, { ...options, prefix, keys, signal, readsOutcome });
-    } finally {
-      await table.close();
-    }
-  });
+    ctx.set(POSITION_HEADER, formatPosition(table.position));
+    ctx.status = 200;
+    ctx.respond = false;
+    await send(ctx, table, { ...options, prefix, keys, signal, readsOutcome });
+  } finally {
+    await table.close();
+  }
 }
 
 /**

@@ -13,15 +13,21 @@ import type {
 import type { Scope } from '../../protocol/access-token.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { DATA_HEADERS, type DataAnswer, positionOfPut, problemAnswer } from '../answer/data-answer.ts';
-import { DataRequest, type Requester } from '../data/data-request.ts';
-import type { RouteOptions } from '../http-context.ts';
+import type { DataCalls } from '../data/data-calls.ts';
+import { type DataNode, DataRequest, type Requester } from '../data/data-request.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { RequestHead } from '../data/request-head.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
+interface ForwardedWritesOptions {
+  readonly node: DataNode;
+  readonly calls: DataCalls;
+  readonly access: () => AccessGuard;
+}
+
 /** Executes forwarded writes. All replicas share one instance, and therefore share its limits. */
 export class ForwardedWrites {
-  readonly options: RouteOptions;
+  readonly options: ForwardedWritesOptions;
   #inFlightCount = 0;
   /**
    * The parsed method, URL and headers of the previous write. The next write usually has the same ones, so
@@ -29,7 +35,7 @@ export class ForwardedWrites {
    */
   #last: { readonly headers: ReceivedWrite['headers']; readonly head: RequestHead } | undefined;
 
-  constructor(options: RouteOptions) {
+  constructor(options: ForwardedWritesOptions) {
     this.options = options;
   }
 
@@ -69,7 +75,7 @@ export class ForwardedWrites {
   ): DataRequest {
     const { route, rawKey = '', search } = parseRequestTarget(bytes.toString('latin1', start, end));
     const call = this.options.calls.all.find(
-      (each) => each.route === route && each.isRead !== true && each.methods.includes(method),
+      (each) => each.path === route && each.isRead !== true && each.methods.includes(method),
     );
     if (call === undefined) {
       throw new ShiplogError('no-such-route', `${method} ${route} is not a write that a replica can forward`);

@@ -2,13 +2,12 @@
  * `GET /history/KEY` lists the writes of a key, newest first. The format of its response is in
  * protocol/history-document.ts.
  */
-import type { Router } from '@koa/router';
-
 import { messageOf, publicErrorOf, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { HistoryEntry, HistoryLine } from '../../protocol/history-document.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
+import { keyInPath } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import {
@@ -19,59 +18,66 @@ import {
 } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { untilEverywhere, untilPrefixShown } from '../data/until-shown.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { decodeKey } from '../request/key.ts';
 import { momentIn } from '../request/moment.ts';
 import type { Query } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { stampedRequestOf } from './koa-request.ts';
-import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
+import { BYTES_PARAMETER, READ_PARAMETERS, acceptsBase64 } from '../request/parameters.ts';
 
-export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions): void {
+export const HISTORY: KoaRoute = {
+  methods: ['GET'],
+  path: '/history/',
+  scope: 'client-read',
+  prefixRule: keyInPath,
+  query: [...READ_PARAMETERS, 'limit', 'until', BYTES_PARAMETER, PROGRESS_PARAMETER],
+  input: { body: 'ignored', selectors: [] },
+  handle,
+};
+
+async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const { node, streams, logger } = options;
+  ctx.set(DATA_HEADERS);
+  const request = stampedRequestOf(ctx, node);
+  const { query, parameters } = request.head;
+  const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
+  const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
+  const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
+  const hasBase64 = acceptsBase64(query);
+  const hasProgress = wantsProgress(query);
+  await untilPrefixShown(request, node, key, parameters);
+  const position = node.reads.visiblePosition();
+  await untilEverywhere(request, node, position.lsn, key);
+  ctx.set(POSITION_HEADER, formatPosition(position));
+  if (ctx.method === 'HEAD') {
+    ctx.set('Content-Type', NDJSON_TYPE);
+    ctx.status = 200;
+    return;
+  }
 
-  router.get('/history/', async (ctx: HttpContext): Promise<void> => {
-    ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['limit', 'until', BYTES_PARAMETER, PROGRESS_PARAMETER]);
-    const { query, reading } = request.head;
-    const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
-    const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
-    const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
-    const hasBase64 = acceptsBase64(query);
-    const hasProgress = wantsProgress(query);
-    await untilPrefixShown(request, node, key, reading);
-    const position = node.reads.visiblePosition();
-    await untilEverywhere(request, node, position.lsn, key);
-    ctx.set(POSITION_HEADER, formatPosition(position));
-    if (ctx.method === 'HEAD') {
-      ctx.set('Content-Type', NDJSON_TYPE);
-      ctx.status = 200;
-      return;
-    }
-
-    const signal = streams.open(ctx.res);
-    const lines = new HistoryLines(ctx, options);
-    const onEntry = async (entry: HistoryEntry): Promise<void> => {
-      if ('base64' in entry && !hasBase64) throw binaryValue(key);
-      await lines.write(entry);
-    };
-    try {
-      const done = await node.past.history(
-        { ...asked, signal },
-        { onEntry, onProgress: hasProgress ? (reached) => lines.showProgress(reached) : () => {} },
-      );
-      await lines.write({ type: 'done', ...done });
-    } catch (error) {
-      if (ctx.res.destroyed) throw new ClientGoneError();
-      if (!lines.hasBegun) throw error;
-      logger.warn('the history of a key broke off', { error: messageOf(error) });
-      const { code, message } = publicErrorOf(error);
-      await lines.write({ type: 'failed', code, message });
-      // The status has left, so only an incomplete response can still show the failure to `curl -f`.
-      if (!hasProgress) return void ctx.res.destroy();
-    }
-    ctx.res.end();
-  });
+  const signal = streams.open(ctx.res);
+  const lines = new HistoryLines(ctx, options);
+  const onEntry = async (entry: HistoryEntry): Promise<void> => {
+    if ('base64' in entry && !hasBase64) throw binaryValue(key);
+    await lines.write(entry);
+  };
+  try {
+    const done = await node.past.history(
+      { ...asked, signal },
+      { onEntry, onProgress: hasProgress ? (reached) => lines.showProgress(reached) : () => {} },
+    );
+    await lines.write({ type: 'done', ...done });
+  } catch (error) {
+    if (ctx.res.destroyed) throw new ClientGoneError();
+    if (!lines.hasBegun) throw error;
+    logger.warn('the history of a key broke off', { error: messageOf(error) });
+    const { code, message } = publicErrorOf(error);
+    await lines.write({ type: 'failed', code, message });
+    // The status has left, so only an incomplete response can still show the failure to `curl -f`.
+    if (!hasProgress) return void ctx.res.destroy();
+  }
+  ctx.res.end();
 }
 
 function limitIn(query: Query): number {

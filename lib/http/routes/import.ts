@@ -5,125 +5,142 @@
  * `"lines":500` means that the first 500 lines were stored, and no others. A client that misses the outcome
  * can get it from `GET /import?id=…`.
  */
-import type { Router } from '@koa/router';
-
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { callerOf } from '../access/caller.ts';
 import type { Grant } from '../access/grant.ts';
+import { keysInBody, noKeys } from '../access/prefix-rules.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
-import { refuseUnsynced } from '../request/parameters.ts';
+import { MIN_HEADER, WRITE_PARAMETERS, refuseUnsynced } from '../request/parameters.ts';
 import type { Query } from '../request/query.ts';
-import { IMPORT_PARAMETERS } from '../request/route-parameters.ts';
 import { bodyKindOf } from '../request/value.ts';
 import { relayImport } from './import-relay.ts';
 import { BulkRelay } from './bulk-relay.ts';
 import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
-export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
+export const IMPORT_ROUTES: readonly KoaRoute[] = [
+  {
+    methods: ['POST'],
+    path: '/import',
+    scope: 'client-write',
+    prefixRule: keysInBody,
+    query: [...WRITE_PARAMETERS, 'skip', 'id', 'progress'],
+    input: { headers: [MIN_HEADER], fields: ['ttl'], body: 'parsed' },
+    handle: runImport,
+  },
+  {
+    methods: ['GET'],
+    path: '/import',
+    scope: 'client-write',
+    // `idIn` confines the id to the token's namespace.
+    prefixRule: noKeys,
+    query: ['id'],
+    handle: showImport,
+  },
+];
+
+async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const { node, clock, streams, logger, requestBodies, bodyIdleMs } = options;
-
-  router.post('/import', async (ctx: HttpContext): Promise<void> => {
-    ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, IMPORT_PARAMETERS);
-    const {
-      writing: { durability },
-      query,
-    } = request.head;
-    const { grant } = request;
-    const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
-    const id = idIn(query, grant);
-    // The commands find the primary by the redirect of an empty import, which has nothing to lose.
-    const isProbe = wantsProgress(query) && id === undefined && !announcesBody(ctx.req);
-    refuseUnsynced(durability, 'an import');
-    bodyKindOf(ctx.req.headers);
-    if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
-      throw new ShiplogError(
-        'length-required',
-        'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)',
-      );
-    }
-    const route = await routeOfBulkRequest(request, node);
-    if (route.kind === 'redirect' || (route.kind === 'forward' && isProbe)) {
-      return redirect(ctx, route.primaryUrl, node);
-    }
-    if (id !== undefined) await node.imports.supersede(id);
-    if (route.kind === 'forward') {
-      if (id !== undefined) node.imports.noteForwarded(id, route.primaryUrl);
-      return await relayImport(ctx, new BulkRelay(ctx, request, route.primaryUrl, options), skip, options);
-    }
-
-    const caller = callerOf(ctx);
-    if (announcesBody(ctx.req)) logger.info('an import begins', caller);
-    const signal = streams.open(ctx.res);
-    if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
-    const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs });
-    const body = new RequestChunks(ctx.req, { clock, idleMs: bodyIdleMs });
-    const run = node.imports.begin({
-      id,
-      durability,
-      quotaName: grant.quotaName,
-      skip,
-      body,
-      budget: requestBodies,
-      checkKey: (key) => grant.checkKey(key),
-      onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }),
-    });
-    signal.addEventListener('abort', () =>
-      run.stop(
-        ctx.res.destroyed
-          ? new ClientGoneError()
-          : new ShiplogError('stopping', 'this node is stopping; go on at another one'),
-      ),
+  ctx.set(DATA_HEADERS);
+  const request = stampedRequestOf(ctx, node);
+  const {
+    parameters: { durability },
+    query,
+  } = request.head;
+  const { grant } = request;
+  const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
+  const id = idIn(query, grant);
+  // The commands find the primary by the redirect of an empty import, which has nothing to lose.
+  const isProbe = wantsProgress(query) && id === undefined && !announcesBody(ctx.req);
+  refuseUnsynced(durability, 'an import');
+  bodyKindOf(ctx.req.headers);
+  if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
+    throw new ShiplogError(
+      'length-required',
+      'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)',
     );
-    if (signal.aborted) run.stop(new ShiplogError('stopping', 'this node is stopping; ask another one'));
-    const failure = await run.ended;
-    body.stop(new Error('the import has ended'));
+  }
+  const route = await routeOfBulkRequest(request, node);
+  if (route.kind === 'redirect' || (route.kind === 'forward' && isProbe)) {
+    return redirect(ctx, route.primaryUrl, node);
+  }
+  if (id !== undefined) await node.imports.supersede(id);
+  if (route.kind === 'forward') {
+    if (id !== undefined) node.imports.noteForwarded(id, route.primaryUrl);
+    return await relayImport(ctx, new BulkRelay(ctx, request, route.primaryUrl, options), skip, options);
+  }
 
-    const { durableLines: lines, position } = run;
-    logger.info(failure === undefined ? 'an import is done' : 'an import broke off', {
-      ...caller,
-      lines,
-      position: formatPosition(position),
-      ...(failure !== undefined && { reason: messageOf(failure.cause) }),
-    });
-    if (ctx.res.destroyed) throw new ClientGoneError();
-    if (failure === undefined) {
-      await progress.end({ type: 'done', lines, position });
-      return;
-    }
-    await progress.fail(failure, { ...failure.extra, position });
-    if (!ctx.req.complete) drainAfter(ctx.req, options);
+  const caller = callerOf(ctx);
+  if (announcesBody(ctx.req)) logger.info('an import begins', caller);
+  const signal = streams.open(ctx.res);
+  if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
+  const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs });
+  const body = new RequestChunks(ctx.req, { clock, idleMs: bodyIdleMs });
+  const run = node.imports.begin({
+    id,
+    durability,
+    quotaName: grant.quotaName,
+    skip,
+    body,
+    budget: requestBodies,
+    checkKey: (key) => grant.checkKey(key),
+    onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }),
   });
+  signal.addEventListener('abort', () =>
+    run.stop(
+      ctx.res.destroyed
+        ? new ClientGoneError()
+        : new ShiplogError('stopping', 'this node is stopping; go on at another one'),
+    ),
+  );
+  if (signal.aborted) run.stop(new ShiplogError('stopping', 'this node is stopping; ask another one'));
+  const failure = await run.ended;
+  body.stop(new Error('the import has ended'));
 
-  router.get('/import', async (ctx: HttpContext): Promise<void> => {
-    ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node);
-    const parameters = request.head.query;
-    const id = idIn(parameters, ctx.state.grant);
-    if (id === undefined || parameters.size !== 1) {
-      throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
-    }
-    const primaryUrl = node.imports.forwardedTo(id);
-    if (primaryUrl !== undefined && !request.head.isForwarded) {
-      return await new BulkRelay(ctx, request, primaryUrl, options).ask();
-    }
-    const account = node.imports.account(id);
-    if (account === undefined) {
-      throw new ShiplogError(
-        'not-found',
-        `there is no import ${JSON.stringify(parameters.get('id'))}: this node has not seen it, or was started anew`,
-      );
-    }
-    ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
-    ctx.set('Content-Type', 'application/json');
-    ctx.body = `${JSON.stringify(account)}\n`;
+  const { durableLines: lines, position } = run;
+  logger.info(failure === undefined ? 'an import is done' : 'an import broke off', {
+    ...caller,
+    lines,
+    position: formatPosition(position),
+    ...(failure !== undefined && { reason: messageOf(failure.cause) }),
   });
+  if (ctx.res.destroyed) throw new ClientGoneError();
+  if (failure === undefined) {
+    await progress.end({ type: 'done', lines, position });
+    return;
+  }
+  await progress.fail(failure, { ...failure.extra, position });
+  if (!ctx.req.complete) drainAfter(ctx.req, options);
+}
+
+async function showImport(ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const { node } = options;
+  ctx.set(DATA_HEADERS);
+  const request = stampedRequestOf(ctx, node);
+  const parameters = request.head.query;
+  const id = idIn(parameters, ctx.state.grant);
+  if (id === undefined || parameters.size !== 1) {
+    throw new ShiplogError('bad-request', 'name the import: /import?id=ID');
+  }
+  const primaryUrl = node.imports.forwardedTo(id);
+  if (primaryUrl !== undefined && !request.head.isForwarded) {
+    return await new BulkRelay(ctx, request, primaryUrl, options).ask();
+  }
+  const account = node.imports.account(id);
+  if (account === undefined) {
+    throw new ShiplogError(
+      'not-found',
+      `there is no import ${JSON.stringify(parameters.get('id'))}: this node has not seen it, or was started anew`,
+    );
+  }
+  ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
+  ctx.set('Content-Type', 'application/json');
+  ctx.body = `${JSON.stringify(account)}\n`;
 }
 
 /** Returns the id within the token's namespace, so that no client can stop or query another's import. */

@@ -13,14 +13,12 @@ import type { BodyBounds } from '../request/body-bounds.ts';
 import { readRequestBody } from '../request/request-body.ts';
 import { RequestHead } from '../data/request-head.ts';
 
-/**
- * Converts a Koa request into a `WaitingRequest`.
- * @param parameters lists the query parameters that this route takes in addition to the common ones.
- */
-export function requestOf(
-  { method, req, res, state: { target, access, grant } }: HttpContext,
-  parameters: readonly string[] = [],
-): WaitingRequest {
+export function requestOf({
+  method,
+  req,
+  res,
+  state: { route, target, access, grant },
+}: HttpContext): WaitingRequest {
   const requester: Client = {
     get isGone() {
       return res.destroyed;
@@ -31,7 +29,7 @@ export function requestOf(
     },
     access,
   };
-  const head = new RequestHead(method, { route: target.route, parameters }, target.search, req.headers);
+  const head = new RequestHead(method, route!, target.search, req.headers);
   const isRead = method === 'GET' || method === 'HEAD';
   return { head, requester, grant, isRead, isVerified: false, earlierDoubt: undefined };
 }
@@ -40,12 +38,8 @@ export function requestOf(
  * Converts a Koa request into a `WaitingRequest`, for a route that writes its own response. If this node's
  * data may be stale, that response automatically gets the warning header `Shiplog-Step`, even on an error.
  */
-export function stampedRequestOf(
-  ctx: HttpContext,
-  node: Pick<NodeApi, 'step'>,
-  parameters?: readonly string[],
-): WaitingRequest {
-  const request = requestOf(ctx, parameters);
+export function stampedRequestOf(ctx: HttpContext, node: Pick<NodeApi, 'step'>): WaitingRequest {
+  const request = requestOf(ctx);
   const { res } = ctx;
   // Add the header just before the response head is sent. node:http has no event for that, so wrap
   // `writeHead`, which every response calls.
@@ -76,7 +70,7 @@ export async function readJsonBody(
 
 /** Waits for the request's `min`, and returns where an import, an undo or a range delete has to run. */
 export async function routeOfBulkRequest(request: WaitingRequest, node: DataNode): Promise<WriteRoute> {
-  await untilShown(request, node, request.head.writing);
+  await untilShown(request, node, request.head.parameters);
   return await routeOfWrite(request, node);
 }
 

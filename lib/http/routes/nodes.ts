@@ -1,46 +1,51 @@
 /** The routes that nodes call on each other. People may call `/wal` and `/snapshot` too. */
-import type { Router } from '@koa/router';
-
 import { untilPrefixShown, verifyStep } from '../data/until-shown.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
+import { READ_PARAMETERS } from '../request/parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
-import { ForwardedWrites } from './forwarded-writes.ts';
-import { type NodeRoute, transportRoute } from './transport-adapter.ts';
+import { serveTransport } from './transport-adapter.ts';
 
-export function addNodeRoutes(router: Router<HttpState>, options: RouteOptions): void {
-  const { node, certificates } = options;
-  const forwardedWrites = new ForwardedWrites(options);
-  router.get(
-    '/wal',
-    transportRoute(options, (request) => node.peers.serveLog(request)),
-  );
-  router.get('/snapshot', async (ctx: HttpContext) => {
-    const request = stampedRequestOf(ctx, node);
-    const freshness = request.head.reading;
-    await untilPrefixShown(request, node, '');
-    verifyStep(request, node);
-    // The snapshot must include the log at least up to the position `min`. With `read=step`, the client
-    // demands every acknowledged write, so `min` is this node's current position.
-    const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
-    await transportRoute(options, (request) => node.peers.serveSnapshot(request, min))(ctx);
-  });
-  const routes: Readonly<Record<string, NodeRoute>> = {
-    'POST /peer/confirm': transportRoute(options, (request) => node.peers.servePeer(request), 'endless'),
-    // A replica forwards many client writes over this one request. The replica's TLS certificate is checked
-    // again for each write.
-    'POST /peer/writes': (ctx) =>
-      transportRoute(
-        options,
-        async (request) =>
-          node.peers.serveWrites(
-            request,
-            forwardedWrites.from((needed) => certificates?.check(ctx.req.socket, needed)),
-          ),
-        'writes',
-      )(ctx),
-  };
-  const other = transportRoute(options, (request) => node.peers.servePeer(request));
-  router.register('/peer/', ['GET', 'POST', 'PUT', 'DELETE'], (ctx: HttpContext) =>
-    (routes[`${ctx.method} ${ctx.state.target.raw.split('?', 1)[0]}`] ?? other)(ctx),
-  );
+export const NODE_ROUTES: readonly KoaRoute[] = [
+  { methods: ['GET'], path: '/wal', scope: 'replication', handle: serveLog },
+  // Backups download a snapshot. It has the same rows as an export of all keys, so it needs no wider scope.
+  {
+    methods: ['GET'],
+    path: '/snapshot',
+    scope: 'client-read',
+    query: READ_PARAMETERS,
+    handle: serveSnapshot,
+  },
+  { methods: ['GET', 'POST', 'PUT', 'DELETE'], path: '/peer/', scope: 'replication', handle: servePeer },
+];
+
+function serveLog(ctx: HttpContext, options: RouteOptions): Promise<void> {
+  return serveTransport(ctx, options, (request) => options.node.peers.serveLog(request));
+}
+
+async function serveSnapshot(ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const { node } = options;
+  const request = stampedRequestOf(ctx, node);
+  const freshness = request.head.parameters;
+  await untilPrefixShown(request, node, '');
+  verifyStep(request, node);
+  // With `read=step`, the snapshot must hold every acknowledged write.
+  const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
+  await serveTransport(ctx, options, (request) => node.peers.serveSnapshot(request, min));
+}
+
+function servePeer(ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const { node, certificates, forwardedWrites } = options;
+  const name = `${ctx.method} ${ctx.state.target.raw.split('?', 1)[0]}`;
+  if (name === 'POST /peer/writes') {
+    // This one request carries many clients' writes. The replica's certificate is checked for each.
+    const execute = forwardedWrites.from((needed) => certificates?.check(ctx.req.socket, needed));
+    return serveTransport(
+      ctx,
+      options,
+      async (request) => node.peers.serveWrites(request, execute),
+      'writes',
+    );
+  }
+  const bodyKind = name === 'POST /peer/confirm' ? 'endless' : 'whole';
+  return serveTransport(ctx, options, (request) => node.peers.servePeer(request), bodyKind);
 }

@@ -1,7 +1,5 @@
-/** `GET /openapi.json` serves docs/openapi.yaml as JSON. It holds no data, so it needs no token. */
-import type { Router } from '@koa/router';
-
-import type { HttpContext, HttpState } from '../http-context.ts';
+/** `GET /openapi.json` serves docs/openapi.yaml as JSON. Code generators fetch it without a token. */
+import type { HttpContext, KoaRoute } from '../http-context.ts';
 
 const HEADERS = {
   'Content-Type': 'application/json',
@@ -9,9 +7,9 @@ const HEADERS = {
   'X-Content-Type-Options': 'nosniff',
 } as const;
 
-export function addOpenApiRoute(router: Router<HttpState>): void {
+export function openApiRoute(): KoaRoute {
   let loading: Promise<Buffer> | undefined;
-  router.get('/openapi.json', async (ctx: HttpContext) => {
+  const handle = async (ctx: HttpContext): Promise<void> => {
     loading ??= loadJson().catch((error: unknown) => {
       loading = undefined;
       throw error;
@@ -19,7 +17,8 @@ export function addOpenApiRoute(router: Router<HttpState>): void {
     const json = await loading;
     ctx.set(HEADERS);
     ctx.body = json;
-  });
+  };
+  return { methods: ['GET'], path: '/openapi.json', scope: 'open', handle };
 }
 
 async function loadJson(): Promise<Buffer> {

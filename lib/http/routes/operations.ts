@@ -1,6 +1,4 @@
 /** The routes with which an operator changes the cluster, such as promote, forget and rejoin. */
-import type { Router } from '@koa/router';
-
 import { ShiplogError } from '../../base/errors.ts';
 import {
   type PromoteEvent,
@@ -11,57 +9,67 @@ import {
 import type { TransportResponse } from '../../env/network/transport.ts';
 import { callerOf } from '../access/caller.ts';
 import { wantsProgress } from '../answer/progress-lines.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { checkStrayInput } from '../middleware/stray-input-check.ts';
 import { Query } from '../request/query.ts';
-import { transportRoute } from './transport-adapter.ts';
+import { serveTransport } from './transport-adapter.ts';
 
 type PromoteEvents = AsyncIterable<PromoteEvent> | Iterable<PromoteEvent>;
 
-export function addOperationRoutes(router: Router<HttpState>, options: RouteOptions): void {
-  const { logger } = options;
-  const { admin } = options.node;
+const OPERATION = { methods: ['POST'], scope: 'admin', input: { body: 'ignored' } } as const;
 
-  router.post('/promote', (ctx: HttpContext) =>
-    transportRoute(options, async (request) => {
-      const body = Buffer.from((request.body as Uint8Array | undefined) ?? []).toString('utf8');
-      const asked = promoteOptionsIn(body);
-      checkStrayInput(ctx, options, body);
-      const isStreamed = wantsProgress(new Query(ctx.state.target.search.slice(1)));
-      if (!asked.isDryRun) {
-        logger.info('an operator asks to promote this node', { ...callerOf(ctx), force: asked.force });
-      }
-      const events = admin.promote(asked);
-      return responseOf(isStreamed ? events : [await outcomeOf(events, asked)]);
-    })(ctx),
-  );
+export const OPERATION_ROUTES: readonly KoaRoute[] = [
+  {
+    ...OPERATION,
+    path: '/promote',
+    query: ['progress'],
+    input: { fields: ['force', 'acceptLoss', 'dryRun', 'expectKind'], body: 'options', ignoresQuery: true },
+    handle: promote,
+  },
+  { ...OPERATION, path: '/forget', query: ['node'], handle: forget },
+  { ...OPERATION, path: '/rejoin', input: { body: 'ignored', ignoresQuery: true }, handle: rejoin },
+  { ...OPERATION, path: '/admin/failover/pause', handle: (ctx, options) => setPaused(ctx, options, true) },
+  { ...OPERATION, path: '/admin/failover/resume', handle: (ctx, options) => setPaused(ctx, options, false) },
+  { ...OPERATION, path: '/admin/upgrade/finish', handle: finishUpgrade },
+];
 
-  router.post('/forget', async (ctx: HttpContext) => {
-    const parameters = new Query(ctx.state.target.search.slice(1));
-    const name = parameters.get('node');
-    if (name === undefined || parameters.size !== 1) {
-      throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
+function promote(ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const { node, logger } = options;
+  return serveTransport(ctx, options, async (request) => {
+    const body = Buffer.from((request.body as Uint8Array | undefined) ?? []).toString('utf8');
+    const asked = promoteOptionsIn(body);
+    checkStrayInput(ctx, options, body);
+    const isStreamed = wantsProgress(new Query(ctx.state.target.search.slice(1)));
+    if (!asked.isDryRun) {
+      logger.info('an operator asks to promote this node', { ...callerOf(ctx), force: asked.force });
     }
-    logger.info('an operator asks to forget a member', { ...callerOf(ctx), member: name });
-    await admin.forget(name);
-    ctx.body = 'OK';
+    const events = node.admin.promote(asked);
+    return responseOf(isStreamed ? events : [await outcomeOf(events, asked)]);
   });
+}
 
-  router.post('/rejoin', async (ctx: HttpContext) => {
-    logger.info('an operator asks this node to rejoin', callerOf(ctx));
-    await admin.rejoin();
-    ctx.body = 'OK';
-  });
+async function forget(ctx: HttpContext, { node, logger }: RouteOptions): Promise<void> {
+  const parameters = new Query(ctx.state.target.search.slice(1));
+  const name = parameters.get('node');
+  if (name === undefined || parameters.size !== 1) {
+    throw new ShiplogError('bad-request', 'name the node: /forget?node=NAME');
+  }
+  logger.info('an operator asks to forget a member', { ...callerOf(ctx), member: name });
+  await node.admin.forget(name);
+  ctx.body = 'OK';
+}
 
-  router.post('/admin/failover/pause', (ctx: HttpContext) => setFailoverPaused(ctx, options, true));
-  router.post('/admin/failover/resume', (ctx: HttpContext) => setFailoverPaused(ctx, options, false));
+async function rejoin(ctx: HttpContext, { node, logger }: RouteOptions): Promise<void> {
+  logger.info('an operator asks this node to rejoin', callerOf(ctx));
+  await node.admin.rejoin();
+  ctx.body = 'OK';
+}
 
-  router.post('/admin/upgrade/finish', async (ctx: HttpContext) => {
-    refuseParameters(ctx);
-    logger.info('an operator asks to finish the upgrade', callerOf(ctx));
-    await admin.finishUpgrade();
-    ctx.body = 'OK';
-  });
+async function finishUpgrade(ctx: HttpContext, { node, logger }: RouteOptions): Promise<void> {
+  refuseParameters(ctx);
+  logger.info('an operator asks to finish the upgrade', callerOf(ctx));
+  await node.admin.finishUpgrade();
+  ctx.body = 'OK';
 }
 
 function refuseParameters({ state: { target } }: HttpContext): void {
@@ -70,11 +78,7 @@ function refuseParameters({ state: { target } }: HttpContext): void {
   }
 }
 
-async function setFailoverPaused(
-  ctx: HttpContext,
-  { node, logger }: RouteOptions,
-  isPaused: boolean,
-): Promise<void> {
+async function setPaused(ctx: HttpContext, { node, logger }: RouteOptions, isPaused: boolean): Promise<void> {
   refuseParameters(ctx);
   logger.info(`an operator asks to ${isPaused ? 'pause' : 'resume'} automatic failover`, callerOf(ctx));
   const outcome = await node.admin.setFailoverPaused(isPaused);

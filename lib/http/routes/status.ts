@@ -1,81 +1,110 @@
 /** The routes that report status, health and metrics to people, monitors and load balancers. */
-import type { Router } from '@koa/router';
-
 import { ShiplogError } from '../../base/errors.ts';
 import type { NodeRole, NodeStatus } from '../../protocol/status-document.ts';
-import type { Verdict } from '../../node/node-api.ts';
+import type { NodeApi, Verdict } from '../../node/node-api.ts';
 import { limitedStatusOf } from '../access/limited-status.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { noKeys } from '../access/prefix-rules.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { welcomePage } from '../answer/welcome-page.ts';
 
-export function addStatusRoutes(router: Router<HttpState>, { node: { report } }: RouteOptions): void {
-  router.get('/', (ctx: HttpContext) => showText(ctx, 200, welcomePage(report.status())));
+type Report = NodeApi['report'];
 
-  router.get('/status', async (ctx: HttpContext) => {
-    const { grant } = ctx.state;
-    const status = grant.isLimited
-      ? limitedStatusOf(await report.freshStatus(), grant)
-      : await fullStatus(ctx);
-    ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
-    const shown = !grant.isLimited && mayReadKeys(ctx) ? status : { ...status, mayReadAllKeys: false };
-    ctx.body = `${JSON.stringify(shown, null, 2)}\n`;
-  });
+const READINESS_PARAMETERS = ['max_lag', 'step'];
 
-  router.get('/livez', (ctx: HttpContext) => showText(ctx, 200, 'alive\n'));
-  router.get('/healthz', (ctx: HttpContext) => showVerdict(ctx, report.health()));
-  router.get('/readyz', (ctx: HttpContext) => showVerdict(ctx, readiness(ctx)));
-  router.get('/primary', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('primary', primaryHealth())));
-  router.get('/replica', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('replica', readiness(ctx))));
+export const STATUS_ROUTES: readonly KoaRoute[] = [
+  { methods: ['GET'], path: '/', scope: 'client-read', prefixRule: noKeys, handle: showWelcome },
+  // These two reveal no keys or values to a monitor. Only the status has a form for a limited token.
+  {
+    methods: ['GET'],
+    path: '/status',
+    scope: 'monitor',
+    prefixRule: noKeys,
+    query: ['count'],
+    handle: showStatus,
+  },
+  { methods: ['GET'], path: '/metrics', scope: 'monitor', handle: showMetrics },
+  healthCheck('/livez', () => ({ ok: true, reason: 'alive' })),
+  healthCheck('/healthz', (report) => report.health()),
+  healthCheck('/readyz', readiness, READINESS_PARAMETERS),
+  healthCheck('/primary', (report) => roleVerdict(report, 'primary', primaryHealth(report))),
+  healthCheck(
+    '/replica',
+    (report, ctx) => roleVerdict(report, 'replica', readiness(report, ctx)),
+    READINESS_PARAMETERS,
+  ),
+];
 
-  router.get('/metrics', async (ctx: HttpContext) => {
-    const { contentType, text } = await report.metricsText(mayReadKeys(ctx));
-    ctx.set({ ...FRESH, 'Content-Type': contentType });
-    ctx.body = text;
-  });
+function showWelcome(ctx: HttpContext, { node }: RouteOptions): void {
+  showText(ctx, 200, welcomePage(node.report.status()));
+}
 
-  /** Counting scans all keys, so the status has their number only if the caller asks for it. */
-  async function fullStatus(ctx: HttpContext): Promise<NodeStatus> {
-    // Unlike other routes, `/status` ignores whatever else its query holds, and callers may rely on that.
-    if (new URLSearchParams(ctx.state.target.search).get('count') !== 'true') return report.freshStatus();
-    const [status, keyCount] = await Promise.all([report.freshStatus(), report.keyCount()]);
-    return { ...status, keyCount };
-  }
+async function showStatus(ctx: HttpContext, { node: { report } }: RouteOptions): Promise<void> {
+  const { grant } = ctx.state;
+  const status = grant.isLimited
+    ? limitedStatusOf(await report.freshStatus(), grant)
+    : await fullStatus(report, ctx);
+  ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
+  const shown = !grant.isLimited && mayReadKeys(ctx) ? status : { ...status, mayReadAllKeys: false };
+  ctx.body = `${JSON.stringify(shown, null, 2)}\n`;
+}
 
-  /**
-   * With an arbiter, a primary that is cut off acknowledges no write, and may have been replaced. It fails the
-   * check, so that load balancers and clients turn to its successor.
-   */
-  function primaryHealth(): Verdict {
-    const health = report.health();
-    const { failover, doubt } = report.status();
-    return health.ok && failover !== null && doubt === 'alone'
-      ? { ok: false, reason: 'this primary is cut off, and another node may have taken over' }
-      : health;
-  }
+async function showMetrics(ctx: HttpContext, { node: { report } }: RouteOptions): Promise<void> {
+  const { contentType, text } = await report.metricsText(mayReadKeys(ctx));
+  ctx.set({ ...FRESH, 'Content-Type': contentType });
+  ctx.body = text;
+}
 
-  function readiness(ctx: HttpContext): Verdict {
-    const { lagMsMax, mustBeInStep } = demandsOf(ctx);
-    const verdict = report.readiness(lagMsMax);
-    return verdict.ok && mustBeInStep && !report.status().inStep
-      ? { ok: false, reason: 'this replica is not in step' }
-      : verdict;
-  }
+/** Counting scans all keys, so the status has their number only if the caller asks for it. */
+async function fullStatus(report: Report, ctx: HttpContext): Promise<NodeStatus> {
+  // Unlike other routes, `/status` ignores whatever else its query holds, and callers may rely on that.
+  if (new URLSearchParams(ctx.state.target.search).get('count') !== 'true') return report.freshStatus();
+  const [status, keyCount] = await Promise.all([report.freshStatus(), report.keyCount()]);
+  return { ...status, keyCount };
+}
 
-  function roleVerdict(wanted: NodeRole, verdict: Verdict): Verdict {
-    const { role } = report.status();
-    return role === wanted ? verdict : { ok: false, reason: `this node is a ${role}` };
-  }
+/** A health check needs no token, because its caller may be unable to send one. It answers only yes or no. */
+function healthCheck(
+  path: string,
+  judge: (report: Report, ctx: HttpContext) => Verdict,
+  query: readonly string[] = [],
+): KoaRoute {
+  const handle: KoaRoute['handle'] = (ctx, { node }) => {
+    const { ok, reason } = judge(node.report, ctx);
+    showText(ctx, ok ? 200 : 503, `${reason}\n`);
+  };
+  return { methods: ['GET'], path, scope: 'open', query, isHealthCheck: true, handle };
+}
+
+/**
+ * With an arbiter, a primary that is cut off acknowledges no write, and may have been replaced. It fails the
+ * check, so that load balancers and clients turn to its successor.
+ */
+function primaryHealth(report: Report): Verdict {
+  const health = report.health();
+  const { failover, doubt } = report.status();
+  return health.ok && failover !== null && doubt === 'alone'
+    ? { ok: false, reason: 'this primary is cut off, and another node may have taken over' }
+    : health;
+}
+
+function readiness(report: Report, ctx: HttpContext): Verdict {
+  const { lagMsMax, mustBeInStep } = demandsOf(ctx);
+  const verdict = report.readiness(lagMsMax);
+  return verdict.ok && mustBeInStep && !report.status().inStep
+    ? { ok: false, reason: 'this replica is not in step' }
+    : verdict;
+}
+
+function roleVerdict(report: Report, wanted: NodeRole, verdict: Verdict): Verdict {
+  const { role } = report.status();
+  return role === wanted ? verdict : { ok: false, reason: `this node is a ${role}` };
 }
 
 export const FRESH = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' } as const;
 
 function mayReadKeys({ state, req }: HttpContext): boolean {
   return state.access().hasScope(req.headers.authorization, 'client-read');
-}
-
-function showVerdict(ctx: HttpContext, { ok, reason }: Verdict): void {
-  showText(ctx, ok ? 200 : 503, `${reason}\n`);
 }
 
 function showText(ctx: HttpContext, status: number, text: string): void {
@@ -91,7 +120,7 @@ function demandsOf(ctx: HttpContext): {
 } {
   const parameters = new Query(ctx.state.target.search.slice(1));
   for (const name of parameters.keys()) {
-    if (name !== 'max_lag' && name !== 'step') {
+    if (!READINESS_PARAMETERS.includes(name)) {
       throw new ShiplogError(
         'unknown-parameter',
         `there is no parameter ${JSON.stringify(name.slice(0, 100))}, expected max_lag or step`,

@@ -33,46 +33,42 @@ import { announcesBody, readRequestBody } from '../request/request-body.ts';
  */
 export type RequestBodyKind = 'whole' | 'endless' | 'writes';
 
-export type NodeRoute = (ctx: HttpContext) => Promise<void>;
-
-/** Returns a Koa route that calls a transport handler of the node. */
-export function transportRoute(
+export async function serveTransport(
+  ctx: HttpContext,
   options: RouteOptions,
   handler: TransportHandler,
   bodyKind: RequestBodyKind = 'whole',
-): NodeRoute {
+): Promise<void> {
   const { streams, logger, requestBodies } = options;
-  return async (ctx) => {
-    const signal = streams.open(ctx.res, { hasWrites: bodyKind === 'writes' });
-    const reservation = requestBodies.open();
-    let response: TransportResponse;
-    try {
-      const body = await bodyOf(ctx, bodyKind, reservation, options);
-      response = await handler(toTransportRequest(ctx, signal, body));
-    } finally {
-      reservation.release();
+  const signal = streams.open(ctx.res, { hasWrites: bodyKind === 'writes' });
+  const reservation = requestBodies.open();
+  let response: TransportResponse;
+  try {
+    const body = await bodyOf(ctx, bodyKind, reservation, options);
+    response = await handler(toTransportRequest(ctx, signal, body));
+  } finally {
+    reservation.release();
+  }
+  ctx.respond = false;
+  if (ctx.res.destroyed) {
+    await dropBody(response);
+    return;
+  }
+  try {
+    await send(ctx, response);
+  } catch (error) {
+    // Part of the response has already been sent. Breaking the connection is the only way left to signal
+    // that the response is incomplete.
+    if (!signal.aborted) {
+      logger.warn('an answer to a node broke off', {
+        route: ctx.state.target.route,
+        error: messageOf(error),
+      });
     }
-    ctx.respond = false;
-    if (ctx.res.destroyed) {
-      await dropBody(response);
-      return;
-    }
-    try {
-      await send(ctx, response);
-    } catch (error) {
-      // Part of the response has already been sent. Breaking the connection is the only way left to signal
-      // that the response is incomplete.
-      if (!signal.aborted) {
-        logger.warn('an answer to a node broke off', {
-          route: ctx.state.target.route,
-          error: messageOf(error),
-        });
-      }
-      ctx.res.destroy();
-      return;
-    }
-    if (!ctx.req.complete && announcesBody(ctx.req)) drainAfter(ctx.req, options);
-  };
+    ctx.res.destroy();
+    return;
+  }
+  if (!ctx.req.complete && announcesBody(ctx.req)) drainAfter(ctx.req, options);
 }
 
 function toTransportRequest(

@@ -2,8 +2,6 @@
  * `POST /undo` puts the keys of a range back to what they were at an earlier moment. The format of its
  * response is in protocol/undo-document.ts.
  */
-import type { Router } from '@koa/router';
-
 import { ShiplogError, messageOf, publicErrorOf } from '../../base/errors.ts';
 import { type KeyRange, rangeOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
@@ -11,66 +9,81 @@ import type { UndoReport, UndoSample } from '../../protocol/undo-document.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../services/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
+import { keyOrRangeInQuery } from '../access/prefix-rules.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { MOMENT_EXPECTED, momentIn } from '../request/moment.ts';
-import { acceptsBase64, refuseUnsynced } from '../request/parameters.ts';
+import {
+  BYTES_PARAMETER,
+  MIN_HEADER,
+  WRITE_PARAMETERS,
+  acceptsBase64,
+  refuseUnsynced,
+} from '../request/parameters.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { UNDO_PARAMETERS } from '../request/route-parameters.ts';
 import type { RequestHead } from '../data/request-head.ts';
 import { BulkRelay } from './bulk-relay.ts';
 import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
-export function addUndoRoute(router: Router<HttpState>, options: RouteOptions): void {
+const OWN_PARAMETERS = ['all', 'key', 'to', 'until', 'dry-run', 'progress', BYTES_PARAMETER];
+
+export const UNDO: KoaRoute = {
+  methods: ['POST'],
+  path: '/undo',
+  scope: 'client-write',
+  prefixRule: keyOrRangeInQuery,
+  query: [...WRITE_PARAMETERS, ...RANGE_PARAMETERS, ...OWN_PARAMETERS],
+  input: { headers: [MIN_HEADER], body: 'ignored', lacks: ['after', 'limit', 'count'] },
+  handle,
+};
+
+async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const { node, clock, streams, logger, stallMs } = options;
+  ctx.set(DATA_HEADERS);
+  const request = stampedRequestOf(ctx, node);
+  const asked = undoRequestOf(request.head);
+  const hasBase64 = acceptsBase64(request.head.query);
+  const route = await routeOfBulkRequest(request, node);
+  if (route.kind === 'redirect') return redirect(ctx, route.primaryUrl, node);
+  if (route.kind === 'forward') return await new BulkRelay(ctx, request, route.primaryUrl, options).run();
 
-  router.post('/undo', async (ctx: HttpContext): Promise<void> => {
-    ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, UNDO_PARAMETERS);
-    const asked = undoRequestOf(request.head);
-    const hasBase64 = acceptsBase64(request.head.query);
-    const route = await routeOfBulkRequest(request, node);
-    if (route.kind === 'redirect') return redirect(ctx, route.primaryUrl, node);
-    if (route.kind === 'forward') return await new BulkRelay(ctx, request, route.primaryUrl, options).run();
-
-    const signal = streams.open(ctx.res, { hasWrites: true });
-    const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
-    let undo: RunningUndo | undefined;
-    const report = (): Progress => reportOf(undo!, asked.isDryRun);
-    const caller = callerOf(ctx);
-    const logFields = (): LogFields => ({ ...caller, ...logFieldsOf(undo!, asked.range) });
-    try {
-      await node.past.undo({ ...asked, quotaName: request.grant.quotaName, signal }, async (begun) => {
-        undo = begun;
-        if (!asked.isDryRun) logger.info('an undo begins', logFields());
-        await progress.follow(() => {
-          const { phase, operationsRead, keysFound } = begun;
-          return { phase, operationsRead, keysFound, ...report() };
-        });
+  const signal = streams.open(ctx.res, { hasWrites: true });
+  const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
+  let undo: RunningUndo | undefined;
+  const report = (): Progress => reportOf(undo!, asked.isDryRun);
+  const caller = callerOf(ctx);
+  const logFields = (): LogFields => ({ ...caller, ...logFieldsOf(undo!, asked.range) });
+  try {
+    await node.past.undo({ ...asked, quotaName: request.grant.quotaName, signal }, async (begun) => {
+      undo = begun;
+      if (!asked.isDryRun) logger.info('an undo begins', logFields());
+      await progress.follow(() => {
+        const { phase, operationsRead, keysFound } = begun;
+        return { phase, operationsRead, keysFound, ...report() };
       });
-    } catch (error) {
-      if (undo === undefined) throw error;
-      logger.info('an undo broke off', { ...logFields(), reason: messageOf(error) });
-      if (ctx.res.destroyed) throw new ClientGoneError();
-      return await progress.fail(publicErrorOf(error), report());
-    }
-    if (!asked.isDryRun) logger.info('an undo is done', logFields());
-    // The undo has succeeded, so a sample that the client can't read is no reason for an error.
-    const samples = hasBase64 ? undo!.samples : undo!.samples.filter(hasOnlyText);
-    const { lastChanges, warnings } = undo!;
-    await progress.end({
-      type: 'done',
-      ...report(),
-      samples,
-      ...(lastChanges.length > 0 && { lastChanges }),
-      ...(warnings.length > 0 && { warnings }),
     });
+  } catch (error) {
+    if (undo === undefined) throw error;
+    logger.info('an undo broke off', { ...logFields(), reason: messageOf(error) });
+    if (ctx.res.destroyed) throw new ClientGoneError();
+    return await progress.fail(publicErrorOf(error), report());
+  }
+  if (!asked.isDryRun) logger.info('an undo is done', logFields());
+  // The undo has succeeded, so a sample that the client can't read is no reason for an error.
+  const samples = hasBase64 ? undo!.samples : undo!.samples.filter(hasOnlyText);
+  const { lastChanges, warnings } = undo!;
+  await progress.end({
+    type: 'done',
+    ...report(),
+    samples,
+    ...(lastChanges.length > 0 && { lastChanges }),
+    ...(warnings.length > 0 && { warnings }),
   });
 }
 
-function undoRequestOf({ query, writing: { durability } }: RequestHead): Omit<UndoRequest, 'signal'> {
+function undoRequestOf({ query, parameters: { durability } }: RequestHead): Omit<UndoRequest, 'signal'> {
   const range = rangeIn(query);
   const to = momentIn(query, 'to');
   if (to === undefined) throw new ShiplogError('bad-request', `to is missing, expected ${MOMENT_EXPECTED}`);

@@ -1,20 +1,19 @@
 /** `GET /watch` sends changes of keys, as a stream or as a long poll. */
 import type { ServerResponse } from 'node:http';
-import type { Router } from '@koa/router';
 
-import { BodyBudget } from '../../base/body-budget.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import type { Watch } from '../../services/watch/watch-api.ts';
 import type { WatchEvent } from '../../services/watch/watcher.ts';
+import { watchedKeys } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
 import { type WatchFormat, watchFormatOf, watchLine } from '../answer/watch-lines.ts';
 import { untilPrefixShown } from '../data/until-shown.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
+import { WATCH_PARAMETERS, type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
 /**
@@ -23,35 +22,40 @@ import { stampedRequestOf } from './koa-request.ts';
  */
 const OWN_BYTES = 16 * KIB;
 
-export function addWatchRoute(router: Router<HttpState>, options: RouteOptions): void {
-  const { node, streams } = options;
-  const largePieces = new BodyBudget(LIMITS.watchPiecesBytesMax);
+export const WATCH: KoaRoute = {
+  methods: ['GET'],
+  path: '/watch',
+  scope: 'client-read',
+  prefixRule: watchedKeys,
+  query: WATCH_PARAMETERS,
+  input: { body: 'ignored', selectors: ['prefix', 'key', 'after'] },
+  handle,
+};
 
-  router.get('/watch', async (ctx: HttpContext): Promise<void> => {
-    const { req, res } = ctx;
-    ctx.set(DATA_HEADERS);
-    const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
-    const request = stampedRequestOf(ctx, node);
-    await untilPrefixShown(request, node, '', asked.freshness);
-    request.isVerified = asked.freshness.isSure;
-    const watch = await node.watches.open(asked, streams.open(res));
-    const format = watchFormatOf(req.headers.accept);
-    const hasArbiter = node.report.status().failover !== null;
-    const heartbeatMs = hasArbiter ? LIMITS.watchHeartbeatWithArbiterMs : LIMITS.watchHeartbeatMs;
-    if (hasArbiter) ctx.set('Shiplog-Heartbeat', String(heartbeatMs / 1_000));
-    ctx.respond = false;
-    res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
-    if (ctx.method !== 'HEAD') {
-      await new WatchAnswer(res, { ...options, asked, format, largePieces, heartbeatMs }).send(watch);
-    }
-    res.end();
-  });
+async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const { node, streams } = options;
+  const { req, res } = ctx;
+  ctx.set(DATA_HEADERS);
+  const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
+  const request = stampedRequestOf(ctx, node);
+  await untilPrefixShown(request, node, '', asked.freshness);
+  request.isVerified = asked.freshness.isSure;
+  const watch = await node.watches.open(asked, streams.open(res));
+  const format = watchFormatOf(req.headers.accept);
+  const hasArbiter = node.report.status().failover !== null;
+  const heartbeatMs = hasArbiter ? LIMITS.watchHeartbeatWithArbiterMs : LIMITS.watchHeartbeatMs;
+  if (hasArbiter) ctx.set('Shiplog-Heartbeat', String(heartbeatMs / 1_000));
+  ctx.respond = false;
+  res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
+  if (ctx.method !== 'HEAD') {
+    await new WatchAnswer(res, { ...options, asked, format, heartbeatMs }).send(watch);
+  }
+  res.end();
 }
 
 interface WatchAnswerOptions extends RouteOptions {
   readonly asked: WatchParameters;
   readonly format: WatchFormat;
-  readonly largePieces: BodyBudget;
   readonly heartbeatMs: number;
 }
 
@@ -99,19 +103,19 @@ class WatchAnswer {
    * Writes events to the response. Returns a promise if the client has to read before more may be written.
    */
   #write(events: readonly WatchEvent[]): Promise<unknown> | undefined {
-    const { largePieces } = this.#options;
+    const { watchPieces } = this.#options;
     // Check the memory budget before building the text. If thousands of clients watch one large value, this
     // avoids building thousands of copies that the budget has no room for.
     const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
-    if (valueBytes > OWN_BYTES && largePieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
+    if (valueBytes > OWN_BYTES && watchPieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
       throw overloaded();
     }
     const text = this.#textOf(events);
     if (this.#res.writableLength + text.length <= OWN_BYTES) return void this.#res.write(text);
     const bytes = Buffer.from(text);
     const sharedBytes = bytes.length > OWN_BYTES ? bytes.length : 0;
-    if (!largePieces.take(sharedBytes)) throw overloaded();
-    return this.#writer.write(bytes).finally(() => largePieces.take(-sharedBytes));
+    if (!watchPieces.take(sharedBytes)) throw overloaded();
+    return this.#writer.write(bytes).finally(() => watchPieces.take(-sharedBytes));
   }
 
   /**

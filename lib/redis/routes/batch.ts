@@ -1,17 +1,9 @@
 /** `POST /batch` with what a gateway adds: the client's role in a job queue, and a staged transaction's step. */
 import { UsualAnswer, writtenKind } from '../../http/answer/data-answer.ts';
 import { rangeOf } from '../../http/answer/json-value.ts';
-import {
-  BATCH_BOUNDS,
-  BATCH_SHAPE,
-  admitBatch,
-  admitKeys,
-  batchOf,
-  writesIn,
-} from '../../http/data/batch.ts';
-import type { DataCall } from '../../http/data/data-request.ts';
+import { BATCH_SHAPE, admitKeys, batchOf, writesIn } from '../../http/data/batch.ts';
 import { documentIn } from '../../http/data/many-keys.ts';
-import { type ParseWrite, type ParsedWrite, WriteCall } from '../../http/data/write-call.ts';
+import type { ParsedWrite, WriteCall } from '../../http/data/write-call.ts';
 import { plainSetsIn } from '../../http/request/plain-sets.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BatchWrite } from '../../services/write-api.ts';
@@ -36,18 +28,7 @@ interface GatewayBatch {
   readonly step?: StagingStep | WritingStep | undefined;
 }
 
-export function batchCall(redis: RedisSupport): DataCall {
-  const parseBody: ParseWrite = (call, body) => parse(redis, call, body!);
-  return {
-    route: '/batch',
-    methods: ['POST'],
-    bodies: 'of writes',
-    admit: admitBatch,
-    answer: (request, calls) => new WriteCall(request, calls).begin(parseBody, BATCH_BOUNDS),
-  };
-}
-
-function parse(redis: RedisSupport, call: WriteCall, body: ByteRange): ParsedWrite {
+export function parseBatch(redis: RedisSupport, call: WriteCall, body: ByteRange): ParsedWrite {
   const { head, grant } = call.request;
   const puts = plainSetsIn(body);
   const { writes, step }: GatewayBatch = puts ? { writes: [] } : batchIn(body, grant.namespace);

@@ -2,7 +2,6 @@
  * `POST /borrow` is the long poll of a gateway's near cache. redis/protocol/cache-lease-document.ts describes its
  * messages.
  */
-import type { Router } from '@koa/router';
 import * as v from 'valibot';
 
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
@@ -13,8 +12,9 @@ import {
   type CacheLeasePoll,
   POLL_KEYS_MAX,
 } from '../protocol/cache-lease-document.ts';
+import { keysInBody } from '../../http/access/prefix-rules.ts';
 import { boundsOf } from '../../http/data/many-keys.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../../http/http-context.ts';
+import type { HttpContext, KoaRoute, RouteOptions } from '../../http/http-context.ts';
 import { readJsonBody } from '../../http/routes/koa-request.ts';
 import { FRESH } from '../../http/routes/status.ts';
 import type { RedisSupport } from '../primary/redis-support.ts';
@@ -36,21 +36,27 @@ const POLL: v.GenericSchema<unknown, CacheLeasePoll> = v.object({
 const BODY_BOUNDS = boundsOf(2 * POLL_KEYS_MAX * 7 * LIMITS.keyBytesMax);
 const BODY_SHAPE = { depthMax: 3, entriesMax: 16 * POLL_KEYS_MAX };
 
-export function addCacheLeaseRoute(
-  router: Router<HttpState>,
-  options: RouteOptions,
-  redis: RedisSupport,
-): void {
-  router.post('/borrow', async (ctx: HttpContext) => {
-    const poll = validated(POLL, await readJsonBody(ctx, options, BODY_BOUNDS, BODY_SHAPE));
-    if (poll === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's poll");
-    for (const { key } of poll.offers) ctx.state.grant.checkKey(key);
-    const answer: CacheLeaseAnswer = mayWrite(ctx)
-      ? await redis.pollCacheLease(poll)
-      : { refusal: 'the access token may not write' };
-    ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
-    ctx.body = `${JSON.stringify(answer)}\n`;
-  });
+export function cacheLeaseRoute(redis: RedisSupport): KoaRoute {
+  return {
+    methods: ['POST'],
+    path: '/borrow',
+    scope: 'client-read',
+    prefixRule: keysInBody,
+    // A gateway asks any of its nodes. A replica's 503 just tells it to find the primary.
+    probeStatus: 503,
+    handle: (ctx, options) => handle(redis, ctx, options),
+  };
+}
+
+async function handle(redis: RedisSupport, ctx: HttpContext, options: RouteOptions): Promise<void> {
+  const poll = validated(POLL, await readJsonBody(ctx, options, BODY_BOUNDS, BODY_SHAPE));
+  if (poll === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's poll");
+  for (const { key } of poll.offers) ctx.state.grant.checkKey(key);
+  const answer: CacheLeaseAnswer = mayWrite(ctx)
+    ? await redis.pollCacheLease(poll)
+    : { refusal: 'the access token may not write' };
+  ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
+  ctx.body = `${JSON.stringify(answer)}\n`;
 }
 
 /**

@@ -6,6 +6,8 @@ import {
   MEMBER_ORDERS,
   PAGE_MEMBERS_MAX,
 } from '../protocol/collection-document.ts';
+import { keyInPath } from '../../http/access/prefix-rules.ts';
+import { READ_PARAMETERS } from '../../http/request/parameters.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { type DataAnswer, documentAnswer } from '../../http/answer/data-answer.ts';
@@ -17,12 +19,14 @@ import type { RedisSupport } from '../primary/redis-support.ts';
 
 export function collectionCall(redis: RedisSupport): DataCall {
   return {
-    route: '/collection/',
     methods: ['GET'],
+    path: '/collection/',
+    scope: 'client-read',
+    prefixRule: keyInPath,
+    query: [...READ_PARAMETERS, 'order', 'limit', 'cursor', 'match', 'groups'],
     bodies: 'none',
     isRead: true,
     answer: (request, calls) => answer(redis, request, calls),
-    parameters: ['order', 'limit', 'cursor', 'match', 'groups'],
   };
 }
 

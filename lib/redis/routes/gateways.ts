@@ -1,12 +1,13 @@
 /** Gateways report to `POST /gateways`, and the console reads `GET /gateways`: see redis/protocol/gateway-document.ts. */
-import type { Router } from '@koa/router';
 import * as v from 'valibot';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { keysInBody, noKeys } from '../../http/access/prefix-rules.ts';
 import { GATEWAYS_ROUTE, type GatewayReport, type GatewaysDocument } from '../protocol/gateway-document.ts';
-import type { HttpContext, HttpState, RouteOptions } from '../../http/http-context.ts';
+import type { HttpContext, KoaRoute } from '../../http/http-context.ts';
 import { GatewayRoster } from './gateway-roster.ts';
 import { boundsOf } from '../../http/data/many-keys.ts';
 import { readJsonBody } from '../../http/routes/koa-request.ts';
@@ -31,14 +32,10 @@ const REPORT: v.GenericSchema<unknown, GatewayReport> = v.object({
 const BODY_BOUNDS = boundsOf(16 * KIB);
 const BODY_SHAPE = { depthMax: 3, entriesMax: 256 };
 
-export function addGatewayRoutes(
-  router: Router<HttpState>,
-  options: RouteOptions,
-  redis: RedisSupport,
-): void {
-  const roster = new GatewayRoster(options.clock);
-
-  router.post(GATEWAYS_ROUTE, async (ctx: HttpContext) => {
+/** A gateway that only reads reports too. A report names a prefix of keys, so a monitor may not see it. */
+export function gatewayRoutes(redis: RedisSupport, clock: Clock): readonly KoaRoute[] {
+  const roster = new GatewayRoster(clock);
+  const noteReport: KoaRoute['handle'] = async (ctx, options) => {
     const report = validated(REPORT, await readJsonBody(ctx, options, BODY_BOUNDS, BODY_SHAPE));
     if (report === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's report");
     // The token of any gateway covers its database 0.
@@ -46,11 +43,20 @@ export function addGatewayRoutes(
     roster.note(report, ctx.state.grant);
     redis.notePrefix(report.prefix);
     show(ctx, {});
-  });
-
-  router.get(GATEWAYS_ROUTE, (ctx: HttpContext) =>
-    show(ctx, { gateways: roster.shownTo(ctx.state.grant) } satisfies GatewaysDocument),
-  );
+  };
+  const showRoster = (ctx: HttpContext): void =>
+    show(ctx, { gateways: roster.shownTo(ctx.state.grant) } satisfies GatewaysDocument);
+  return [
+    {
+      methods: ['POST'],
+      path: GATEWAYS_ROUTE,
+      scope: 'client-read',
+      prefixRule: keysInBody,
+      handle: noteReport,
+    },
+    // The roster leaves out the gateways of other sites.
+    { methods: ['GET'], path: GATEWAYS_ROUTE, scope: 'client-read', prefixRule: noKeys, handle: showRoster },
+  ];
 }
 
 function show(ctx: HttpContext, document: object): void {

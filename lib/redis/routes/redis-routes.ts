@@ -1,23 +1,22 @@
-/** The routes that Redis support adds to a node. `http/access` lists their permissions with all others. */
-import type { AppOptions } from '../../http/app.ts';
-import type { DataCallsOptions } from '../../http/data/data-calls.ts';
+/** The routes that Redis support adds to a node. */
+import type { Clock } from '../../env/time/clock.ts';
+import type { CallExtension } from '../../http/data/data-calls.ts';
+import type { KoaRoute } from '../../http/http-context.ts';
 import type { RedisSupport } from '../primary/redis-support.ts';
-import { batchCall } from './batch.ts';
-import { addCacheLeaseRoute } from './cache-leases.ts';
+import { parseBatch } from './batch.ts';
+import { cacheLeaseRoute } from './cache-leases.ts';
 import { collectionCall } from './collection.ts';
-import { addGatewayRoutes } from './gateways.ts';
-import { addQueuesRoute } from './queues.ts';
+import { gatewayRoutes } from './gateways.ts';
+import { queuesRoute } from './queues.ts';
 import { commandsCall } from './redis.ts';
 
-type Routes = Required<Pick<DataCallsOptions, 'addedCalls'> & Pick<AppOptions, 'extendRouter'>>;
-
-export function redisRoutes(redis: RedisSupport): Routes {
+export function redisCalls(redis: RedisSupport): CallExtension {
   return {
-    addedCalls: [batchCall(redis), commandsCall(redis), collectionCall(redis)],
-    extendRouter: (router, options) => {
-      addQueuesRoute(router, options, redis);
-      addCacheLeaseRoute(router, options, redis);
-      addGatewayRoutes(router, options, redis);
-    },
+    calls: [commandsCall(redis), collectionCall(redis)],
+    parseBatch: (call, body) => parseBatch(redis, call, body!),
   };
+}
+
+export function redisRoutes(redis: RedisSupport, clock: Clock): readonly KoaRoute[] {
+  return [queuesRoute(redis), cacheLeaseRoute(redis), ...gatewayRoutes(redis, clock)];
 }

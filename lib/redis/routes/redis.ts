@@ -1,5 +1,7 @@
 /** `POST /redis` lets the primary evaluate a gateway's transactions. redis/protocol/redis-document.ts has its messages. */
 import { ShiplogError } from '../../base/errors.ts';
+import { keysInBody } from '../../http/access/prefix-rules.ts';
+import { WRITE_PARAMETERS } from '../../http/request/parameters.ts';
 import type { PollWrite, RedisResult } from '../primary/commands/redis-write.ts';
 import { type WaitQueuePoll, emptyPoll } from '../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
@@ -18,8 +20,11 @@ const BOUNDS = boundsOf(REDIS_BODY_BYTES_MAX);
 export function commandsCall(redis: RedisSupport): DataCall {
   const parseBody: ParseWrite = (call, body) => parse(redis, call, body);
   return {
-    route: REDIS_ROUTE,
     methods: ['POST'],
+    path: REDIS_ROUTE,
+    scope: 'client-write',
+    prefixRule: keysInBody,
+    query: WRITE_PARAMETERS,
     bodies: 'of writes',
     admit,
     answer: (request, calls) => new WriteCall(request, calls).begin(parseBody, BOUNDS),
@@ -47,7 +52,7 @@ function parse(redis: RedisSupport, call: WriteCall, body: ByteRange | undefined
   }
   const terms = {
     grant,
-    durability: head.writing.durability,
+    durability: head.parameters.durability,
     noteKey: (key: string) => call.noteKey(key),
   };
   const pollOf = ({ places, ...poll }: WaitQueuePoll): PollWrite => ({

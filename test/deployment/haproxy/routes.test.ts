@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { ROUTE_SCOPES } from '../../../lib/http/access/route-scopes.ts';
+import { DECLARED_ROUTES } from '../../http/declared-routes.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 
@@ -10,9 +10,9 @@ const ROOT = join(import.meta.dirname, '../../..');
 const WITHHELD = ['/', '/usage', '/queues', '/history/', '/snapshot', '/traffic', '/undo'];
 
 const CLIENT_PATHS = new Set(
-  Object.entries(ROUTE_SCOPES)
-    .filter(([, scope]) => scope === 'client-read' || scope === 'client-write')
-    .map(([route]) => route.split(' ')[1]!),
+  [...DECLARED_ROUTES.values()]
+    .filter(({ scope }) => scope === 'client-read' || scope === 'client-write')
+    .map(({ path }) => path),
 );
 const PASSED_PATHS = [...CLIENT_PATHS].filter((path) => !WITHHELD.includes(path));
 

@@ -23,7 +23,7 @@ import type { Node } from '../../../lib/node/node.ts';
 import type { StoredItem } from '../../../lib/redis/evaluator/view/view.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
-import { redisRoutes } from '../../../lib/redis/routes/redis-routes.ts';
+import { redisCalls } from '../../../lib/redis/routes/redis-routes.ts';
 
 /** What an answer says about a key that holds a number. A missing key counts as 0. */
 export interface StampedAnswer {
@@ -57,10 +57,9 @@ export class StampedCalls {
 
   constructor(node: Node, clock: Clock) {
     this.#node = node;
-    const { addedCalls } = redisRoutes(RedisSupport.of(node));
     this.#calls = new DataCalls({
       node,
-      addedCalls,
+      extension: redisCalls(RedisSupport.of(node)),
       clock,
       logger: SILENT_LOGGER,
       requestBodies: new BodyBudget(MIB),
@@ -165,7 +164,7 @@ export class StampedCalls {
   async export(key: string): Promise<StampedAnswer> {
     const node = this.#node;
     const request = requestOf('GET', '/export');
-    await untilShown(request, node, request.head.reading);
+    await untilShown(request, node, request.head.parameters);
     const table = await node.reads.exportTable(key);
     try {
       await untilEverywhere(request, node, table.position.lsn, '');
@@ -182,7 +181,7 @@ export class StampedCalls {
   async watch(key: string): Promise<StampedAnswer> {
     const node = this.#node;
     const request = requestOf('GET', '/watch');
-    await untilShown(request, node, request.head.reading);
+    await untilShown(request, node, request.head.parameters);
     const leaving = new AbortController();
     try {
       const watch = await node.watches.open(
@@ -237,7 +236,7 @@ export class StampedCalls {
 
   #answerTo(method: string, target: string, body: string, sent: CallRequest['headers']): Promise<HttpAnswer> {
     const { route, rawKey = '', search } = parseRequestTarget(target);
-    const call = this.#calls.all.find((each) => each.route === route)!;
+    const call = this.#calls.all.find((each) => each.path === route)!;
     const head = new RequestHead(method, call, search, { ...sent, 'content-length': String(body.length) });
     const bytes = Buffer.from(rawKey + body);
     return new Promise<HttpAnswer>((resolve) => {
@@ -263,8 +262,8 @@ export class StampedCalls {
   }
 }
 
-function requestOf(method: string, route: string): WaitingRequest {
-  const head = new RequestHead(method, { route }, '', {});
+function requestOf(method: string, path: string): WaitingRequest {
+  const head = new RequestHead(method, { methods: [method], path, scope: 'open' }, '', {});
   const grant = head.checkAccess(OPEN_ACCESS);
   return {
     head,

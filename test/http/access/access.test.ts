@@ -1,10 +1,8 @@
 /** Every route on a node that has tokens, behind Koa and on the fast path. */
 import { expect } from 'chai';
-import { Router } from '@koa/router';
 
 import { type AccessToken, SCOPES, type Scope, covers } from '../../../lib/protocol/access-token.ts';
-import type { HttpState } from '../../../lib/http/http-context.ts';
-import { ROUTE_SCOPES, assertScopes } from '../../../lib/http/access/route-scopes.ts';
+import { DECLARED_ROUTES } from '../declared-routes.ts';
 import { TestServer, problemOf, rawProblemOf } from '../test-server.ts';
 
 const TOKENS: readonly AccessToken[] = SCOPES.map((scope) => ({
@@ -42,7 +40,7 @@ for (const isFast of [false, true]) {
       return answer!.status;
     }
 
-    for (const [route, needed] of Object.entries(ROUTE_SCOPES)) {
+    for (const [route, { scope: needed }] of DECLARED_ROUTES) {
       it(`answers ${route} to ${needed === 'open' ? 'everybody' : `${needed} and who may do more`}`, async () => {
         for (const secret of [undefined, 'unknown'.padEnd(43, 'x')]) {
           if (needed === 'open') expect(await statusOf(route, secret)).to.not.equal(401);
@@ -164,14 +162,6 @@ for (const isFast of [false, true]) {
 }
 
 describe('the table of scopes', () => {
-  it('has to name a route before an application can have it', () => {
-    const router = new Router<HttpState>();
-    router.get('/status', () => {});
-    assertScopes(router);
-    router.delete('/status', () => {});
-    expect(() => assertScopes(router)).to.throw('DELETE /status is not in the table of scopes');
-  });
-
   it('says of each scope what else it may do', () => {
     for (const held of SCOPES) {
       for (const needed of SCOPES) {

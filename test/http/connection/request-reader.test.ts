@@ -13,9 +13,9 @@ import {
 import type { DataRequest, Requester } from '../../../lib/http/data/data-request.ts';
 import { VALUE_BOUNDS } from '../../../lib/http/request/value.ts';
 import { CLIENT_HEADS } from './client-heads.ts';
-import { DATA_CALLS } from '../../../lib/http/data/data-calls.ts';
+import { dataCalls } from '../../../lib/http/data/data-calls.ts';
 
-const STARTS = startsOf(DATA_CALLS);
+const STARTS = startsOf(dataCalls());
 
 const GET = 'GET /get/key HTTP/1.1\r\n';
 const SET = 'POST /set/key HTTP/1.1\r\n';
@@ -60,7 +60,7 @@ describe('RequestReader', () => {
       bodyBytes: 0,
     });
     for (const route of ['/mget', '/batch']) {
-      expect(framed(`POST ${route}?min=1.c04d-3 HTTP/1.1\r\n${HOST}${LENGTH}\r\nhello`).call.route).to.equal(
+      expect(framed(`POST ${route}?min=1.c04d-3 HTTP/1.1\r\n${HOST}${LENGTH}\r\nhello`).call.path).to.equal(
         route,
       );
     }

@@ -6,12 +6,12 @@ import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { NO_TLS, type TlsCredentials } from '../../../lib/env/network/tls-credentials.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { connect as connectClient } from '../../../lib/client/index.ts';
-import { ROUTE_SCOPES } from '../../../lib/http/access/route-scopes.ts';
 import { SCOPES, covers } from '../../../lib/protocol/access-token.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { requires } from '../../support/requires.ts';
 import { type IssueOptions, TestCa, identityIn } from '../../support/test-ca.ts';
 import { until } from '../../support/until.ts';
+import { DECLARED_ROUTES } from '../declared-routes.ts';
 import { type RawAnswer, RawClient } from '../raw-client.ts';
 import { TestServer, rawProblemOf } from '../test-server.ts';
 
@@ -157,7 +157,7 @@ describe('a node that speaks HTTPS', () => {
       for (const held of SCOPES) {
         const shown = shownBy(held, { altNames: `DNS:localhost,URI:urn:shiplog:scope:${held}` });
         const client = await open(shown);
-        for (const [route, needed] of Object.entries(ROUTE_SCOPES)) {
+        for (const [route, { scope: needed }] of DECLARED_ROUTES) {
           const [method, path] = route.split(' ') as [string, string];
           const isRefused = needed !== 'open' && !covers(held, needed);
           // One that is let in may answer for ever.

@@ -4,7 +4,6 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 
-import { DATA_CALLS } from '../../../lib/http/data/data-calls.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { type Message, checkAnswer, checkRequest, mediaTypeOf } from './conformance.ts';
 import { DESCRIPTION, OPERATIONS, type Operation, queryNamesOf } from './description.ts';
@@ -366,7 +365,5 @@ function parameterNamesInSource(): string[] {
     .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(reading)])
     .map(([, name]) => name!);
   expect(read).to.include.members(['dry-run', 'max_lag', 'skip', 'until']);
-  return [...read, ...DATA_CALLS.flatMap(({ parameters = [] }) => parameters)].filter(
-    (name) => name !== 'node',
-  );
+  return read.filter((name) => name !== 'node');
 }

@@ -4,8 +4,8 @@ import { createConfig, lintFromString } from '@redocly/openapi-core';
 import { expect } from 'chai';
 
 import { ERROR_KINDS, type ErrorCode } from '../../../lib/base/errors.ts';
-import { ROUTE_SCOPES } from '../../../lib/http/access/route-scopes.ts';
-import { DESCRIPTION, OPERATIONS } from './description.ts';
+import { DECLARED_ROUTES } from '../declared-routes.ts';
+import { DESCRIPTION, OPERATIONS, queryNamesOf } from './description.ts';
 
 const FILE = join(import.meta.dirname, '../../../docs/openapi.yaml');
 
@@ -60,11 +60,30 @@ describe('the OpenAPI description', () => {
       'POST /borrow',
       'POST /redis',
     ];
-    const served = Object.entries(ROUTE_SCOPES).filter(
-      ([route, scope]) => scope !== 'admin' && scope !== 'replication' && !forOwnPrograms.includes(route),
-    );
+    const served = [...DECLARED_ROUTES]
+      .map(([route, { scope }]) => [route, scope] as const)
+      .filter(
+        ([route, scope]) => scope !== 'admin' && scope !== 'replication' && !forOwnPrograms.includes(route),
+      );
     const described = OPERATIONS.map(({ route, security }) => [route, security[0]?.token?.[0] ?? 'open']);
     expect(described).to.have.deep.members(served);
+  });
+
+  it('has the query parameters that each route declares', () => {
+    for (const operation of OPERATIONS) {
+      const { query = [] } = DECLARED_ROUTES.get(operation.route)!;
+      expect(queryNamesOf(operation), operation.route).to.have.members(query);
+    }
+  });
+
+  it('has the headers that each write declares', () => {
+    for (const { route, parameters } of OPERATIONS) {
+      const { input } = DECLARED_ROUTES.get(route)!;
+      if (input === undefined || input.selectors !== undefined) continue;
+      const described = parameters.filter((each) => each.in === 'header').map(({ name }) => name);
+      // The description offers only the query parameter `min`, which says the same.
+      expect([...described, 'Shiplog-Min-Position'], route).to.have.members(input.headers!);
+    }
   });
 
   it('has every error code that a client can get, with its status', () => {

@@ -1,8 +1,8 @@
 /** Tries each parameter of each changing route in every wrong place and spelling. */
 import { expect } from 'chai';
 import { type SinonSpy, spy, stub } from 'sinon';
-import { ROUTE_SCOPES } from '../../../lib/http/access/route-scopes.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
+import { DECLARED_ROUTES } from '../declared-routes.ts';
 import { OPERATIONS } from '../openapi/description.ts';
 import type { RawAnswer } from '../raw-client.ts';
 import { TestServer, rawProblemOf } from '../test-server.ts';
@@ -217,7 +217,7 @@ describe('a parameter in the wrong place or spelling', () => {
   }
 
   it('is tried on every changing route, with every parameter that OpenAPI describes', () => {
-    expect(ROUTES).to.have.all.keys(Object.keys(ROUTE_SCOPES).filter((route) => !EXEMPT.test(route)));
+    expect(ROUTES).to.have.all.keys([...DECLARED_ROUTES.keys()].filter((route) => !EXEMPT.test(route)));
     for (const { route, parameters } of OPERATIONS.filter((each) => each.route in ROUTES)) {
       const names = parameters.filter((each) => each.in !== 'path').map(({ name }) => name);
       expect({ ...ROUTES[route]!.query, ...ROUTES[route]!.headers }, route).to.include.keys(names);

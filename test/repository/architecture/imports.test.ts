@@ -22,7 +22,6 @@ const LAZY_IMPORTS: readonly Import[] = FILES.flatMap((file) => lazyImportsOf(fi
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
-  '@koa/router': ['http', 'redis/routes'],
   'better-sqlite3': ['storage/sqlite', 'env'],
   'js-yaml': ['env'],
   chokidar: ['config'],
@@ -81,7 +80,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
  * An import of them makes every start load much that few need: cli/terminal/drawing, env/network/node-http
  * and http/app have them in other ways.
  */
-const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];
+const COSTLY = ['cli-progress', 'cli-table3', 'node:http', 'node:https'];
 
 /**
  * Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the
