@@ -28,10 +28,7 @@ export interface HttpState {
   target: RequestTarget;
   /** Undefined if no route has the request's method and path. */
   route: KoaRoute | undefined;
-  /**
-   * Returns the current guard that checks access tokens. The admission middleware sets this field. If a
-   * request had to wait, its route checks the token again, because the token may have been revoked meanwhile.
-   */
+  /** Returns the current guard (see `Client.access`). */
   access: () => AccessGuard;
   /** What the request's token allowed when the admission middleware checked it. */
   grant: Grant;

@@ -20,8 +20,8 @@ const admitted = new WeakMap<IncomingMessage, { readonly needed: Scope | 'open';
 
 export class AccessGuard {
   /**
-   * The tokens, indexed by the digest of their secret. A look-up therefore takes the same time for any number
-   * of tokens. An attacker who times look-ups can learn only about digests, which do not reveal a secret.
+   * Indexed by the secret's digest, so a look-up takes the same time for any number of tokens, and its timing
+   * reveals no secret.
    */
   readonly #tokens: ReadonlyMap<string, KnownToken> | undefined;
 
@@ -34,8 +34,7 @@ export class AccessGuard {
   }
 
   /**
-   * Checks that the Authorization header has a known token that grants the scope `needed`.
-   * @returns the token's grant. The caller still has to apply it to the keys (see prefix-rules.ts).
+   * @returns the token's grant, which the caller still has to apply to the keys (see prefix-rules.ts).
    * @throws ShiplogError `token-required` or `scope-required`.
    */
   check(authorization: string | undefined, needed: Scope | 'open'): Grant {

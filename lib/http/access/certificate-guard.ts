@@ -21,10 +21,7 @@ export class CertificateGuard {
     this.#clock = clock;
   }
 
-  /**
-   * Checks that the connection's client certificate allows the scope `needed`.
-   * @throws ShiplogError `certificate-required`.
-   */
+  /** @throws ShiplogError `certificate-required`. */
   check(socket: Socket, needed: Scope | 'open'): void {
     if (this.allows(socket, needed)) return;
     throw new ShiplogError(
@@ -47,16 +44,14 @@ export class CertificateGuard {
 }
 
 function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
-  // Require the certificate itself as well as `authorized`. A resumed TLS session reports `authorized` even
-  // if the client sent no certificate.
+  // A resumed TLS session reports `authorized` even if the client sent no certificate.
   if (!(socket instanceof TLSSocket) || !socket.authorized) return [];
   const certificate = socket.getPeerX509Certificate();
   // Check that the certificate has not expired. TLS skips certificate checks when it resumes a session.
   if (certificate === undefined || certificate.validToDate.getTime() < nowMs) return [];
   const names = certificate.subjectAltName ?? '';
-  // `names` is a comma-separated list, in which Node.js quotes any name that itself contains a comma. Remove
-  // the quoted text before splitting, so that part of a name cannot pass for a scope URI. Real scope URIs
-  // never need quotes.
+  // Node.js quotes a name that contains a comma. Remove quoted text, so that no part of it can pass for a scope
+  // URI, which never needs quotes.
   const uris = names.replaceAll(/"(?:[^"\\]|\\.)*"/g, '').split(', ');
   return SCOPES.filter((scope) =>
     Object.values(SCOPE_URIS).some((prefix) => uris.includes(`URI:${prefix}${scope}`)),

@@ -25,9 +25,7 @@ export class WriteGuard {
   }
 
   /**
-   * Checks that a write was not sent by a web page of another origin.
-   * @param authority the host in the request line, if that line has a full URL (`POST http://host/set/a`). It
-   * takes precedence over the Host header.
+   * @param authority see `RequestTarget.authority`.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   check(headers: IncomingHttpHeaders, authority: string | undefined): void {

@@ -22,22 +22,14 @@ const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
 export class AnswerBuffer {
   readonly #keepAliveS: number;
   /**
-   * Holds the serialized responses until they are sent. The buffer can't overflow, for two reasons:
-   * - It is emptied as soon as it holds `FULL_BYTES`.
-   * - One response adds less than 2 * `LARGE_ANSWER_BYTES`, because a head or body of `LARGE_ANSWER_BYTES` or
-   *   more goes directly to the socket.
+   * It can't overflow: it is emptied at `FULL_BYTES`, and a response adds less than 2 * `LARGE_ANSWER_BYTES`,
+   * because a head or body of `LARGE_ANSWER_BYTES` or more goes directly to the socket.
    */
   readonly #writer = new ByteWriter(Buffer.allocUnsafeSlow(2 * FULL_BYTES + 2 * LARGE_ANSWER_BYTES));
-  /**
-   * Records which part of the shared output buffer goes to which connection. Each part runs from its `start`
-   * to the `start` of the next one.
-   */
+  /** Which part of the buffer goes to which connection. A part ends at the `start` of the next. */
   #pieces: { readonly outlet: Outlet; readonly start: number }[] = [];
   #second = Number.NaN;
-  /**
-   * The end of a response head: the Date and Connection headers, and the empty line. There are two versions:
-   * `open` if the connection stays open, and `last` if it closes after the response.
-   */
+  /** The end of a response head, from the Date header on. `last` closes the connection. */
   #endings!: Readonly<Record<'open' | 'last', Buffer>>;
 
   constructor(keepAliveTimeoutMs: number) {
@@ -69,10 +61,7 @@ export class AnswerBuffer {
     this.#writer.end = 0;
   }
 
-  /**
-   * Sets the time that the Date header shows from now on. Responses share this value, because reading the
-   * clock for each one would be too slow.
-   */
+  /** Responses share the time in the Date header, because reading the clock for each would be too slow. */
   setDate(wallMs: number): void {
     const second = Math.floor(wallMs / 1_000);
     if (second === this.#second) return;

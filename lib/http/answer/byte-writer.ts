@@ -6,10 +6,8 @@ const DOT = 0x2e;
 const DASH = 0x2d;
 
 /**
- * Writes the text and numbers of a response into a buffer, without creating strings.
- *
- * This saves memory. V8 caches the strings that it makes from numbers. Every write's response has a new LSN,
- * so formatting LSNs as strings would fill that cache with garbage.
+ * Writes text and numbers into a buffer, without creating strings. V8 caches the strings that it makes from
+ * numbers, so each write's new LSN would fill that cache with garbage.
  */
 export class ByteWriter implements ByteRange {
   readonly bytes: Buffer;

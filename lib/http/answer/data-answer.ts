@@ -1,7 +1,4 @@
-/**
- * Builds the responses to data calls (`/get`, `/set`, `/batch` and the like), and defines the names, order
- * and format of their headers.
- */
+/** Builds the responses to data calls, and defines the names, order and format of their headers. */
 import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { type ShiplogError, expectedError, isShiplogError } from '../../base/errors.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
@@ -45,17 +42,13 @@ const CONTENT_TYPES: Readonly<Record<ValueFormat, string>> = {
   json: 'application/json',
 };
 
-/**
- * The status and headers that all responses of one kind (such as "found, as JSON") share. They are serialized
- * once, in advance.
- */
+/** The status and headers that responses of one kind, such as "found, as JSON", share. */
 export interface AnswerKind {
   readonly status: number;
   readonly format: ValueFormat;
   /**
-   * The headers that every response of this kind has, apart from Content-Length. They are sent after the
-   * headers that vary (log position, ETag and expiry). If Content-Type is missing here, the response has no
-   * body.
+   * The fixed headers, apart from Content-Length. They follow position, ETag and expiry. Without Content-Type, the
+   * response has no body.
    */
   readonly headers: Readonly<Record<string, string>>;
   /**
@@ -74,22 +67,15 @@ export const FOUND = {
   binary: kindOf(200, 'text', BINARY_TYPE),
 } as const;
 export const NOT_MODIFIED = { text: kindOf(304, 'text'), json: kindOf(304, 'json') } as const;
-/**
- * Caches the pre-serialized response headers of successful writes, by format and ack level. The cache stays
- * small, because the number of replicas bounds the number of ack levels.
- */
+/** The kinds by format and ack level. The number of replicas bounds the number of levels. */
 const WRITTEN: Readonly<Record<ValueFormat, Map<ReachedAck, AnswerKind>>> = {
   text: new Map(),
   json: new Map(),
 };
 
 /**
- * The usual response to a data request. It stores raw values, such as the log position, instead of formatted
- * headers.
- *
- * The values can become headers in two ways, which must give the same result:
- * - `AnswerBuffer` writes them as bytes, without creating strings.
- * - The `headers` getter formats them as strings.
+ * A response that keeps raw values, such as the position. `AnswerBuffer` writes them as bytes, and the `headers`
+ * getter formats them as strings. Both must give the same result.
  */
 export class UsualAnswer implements DataAnswer {
   readonly kind: AnswerKind;
@@ -136,13 +122,9 @@ export class UsualAnswer implements DataAnswer {
 }
 
 /**
- * Returns the log position to report in the response to a write.
- *
- * This is the write's own position, even if the log has grown since. The client may ask its next reads to
- * wait for the reported position. A failover could lose a higher position but keep the client's write. If we
- * had reported the higher position, those reads would needlessly fail with `position-lost`.
- *
- * A write that is not synced has no position yet. It gets `visible`, the latest position that reads see.
+ * Returns the write's own position, even if the log has grown since. The client's reads may wait for it, and would
+ * needlessly fail with `position-lost` if a failover kept the write but lost a higher position. An unsynced write
+ * has no position yet, and gets `visible`.
  */
 export function positionAfterWrite(
   { position }: { readonly position: Position | null },
@@ -152,10 +134,8 @@ export function positionAfterWrite(
 }
 
 /**
- * Returns the log position that an error response reports.
- * - If the write was stored despite the error (as with `ack-timeout`), this is the write's own position. The
- *   client can then use it to tell whether a replica has the write.
- * - Otherwise it is `visible`, the latest position that reads see.
+ * Returns `visible`, unless the write was stored despite the error, as with `ack-timeout`. Its own position then
+ * lets the client tell whether a replica has it.
  */
 export function positionAfterProblem(error: unknown, visible: Position): Position {
   const isStored = isShiplogError(error, 'ack-timeout') || isShiplogError(error, 'not-shown-yet');
@@ -181,10 +161,7 @@ export function putAnswer(position: Position): DataAnswer {
   return new UsualAnswer(PUT, position, position, OK);
 }
 
-/**
- * Builds the response to an increment.
- * @param count the new value. A JSON response sends it as a string, because many parsers round large numbers.
- */
+/** A JSON response has `count` as a string, because many parsers round large numbers. */
 export function countedAnswer(
   result: { readonly position: Position | null; readonly ack: ReachedAck },
   count: string,
@@ -295,10 +272,7 @@ const NO_KEY = problemOf(noSuchKey(MARK));
 const MISSING = kindOf(NO_KEY.status, 'text', NO_KEY.headers['Content-Type']);
 const [BEFORE_KEY, BEHIND_KEY] = NO_KEY.body.split(MARK).map((text) => Buffer.from(text)) as [Buffer, Buffer];
 
-/**
- * Builds the 404 response for a missing key. Such reads are common, so this uses a template where it can. The
- * result is the same as if it were built from the `noSuchKey` error.
- */
+/** Misses are common, so this uses a template where it can. The result equals that of `noSuchKey`. */
 export function missingAnswer(key: ByteRange, visible: Position): DataAnswer {
   const { bytes, start, end } = key;
   if (end - start > 100 || needsEscape(key)) return problemAnswer(noSuchKey(textOf(key)), visible);

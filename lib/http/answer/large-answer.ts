@@ -14,8 +14,8 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 export const LARGE_ANSWER_BYTES = 64 * KIB;
 
 /**
- * Waits until the request gets an event-loop turn to itself. Call this before encoding a large value as JSON,
- * which can take most of a second. If many requests did that in one turn, other clients would stall.
+ * Gives the request an event-loop turn of its own. Encoding a large value as JSON can take most of a second, so
+ * many in one turn would stall other clients.
  */
 export async function untilTurn(client: Client, clock: PacedClock): Promise<void> {
   await new Promise<void>((resolve) => clock.inTurn(resolve));
@@ -23,10 +23,8 @@ export async function untilTurn(client: Client, clock: PacedClock): Promise<void
 }
 
 /**
- * Refuses a request if its JSON response might not fit in the memory budget for large responses. The value is
- * not encoded yet, so its size as JSON is unknown. The check assumes the worst case: six bytes for each
- * character, as in a `\u` escape.
- * @throws ShiplogError `overloaded`.
+ * The value is not encoded yet, so this assumes the worst case: six bytes for each character.
+ * @throws ShiplogError `overloaded` if the JSON might not fit in the budget.
  */
 export function checkJsonBudget({ usedBytes, bytesMax }: BodyBudget, length: number): void {
   if (usedBytes > 0 && usedBytes + JSON_BYTES_MAX * length > bytesMax) throw overBudget();

@@ -55,10 +55,7 @@ export function logIfInternal(
   }
 }
 
-/**
- * Serializes an error as a complete HTTP response with `Connection: close`. It is written directly to a
- * socket for which node:http has created no response object.
- */
+/** Serializes a whole response with `Connection: close`, for a socket that has no response object. */
 export function problemAsHttp(error: unknown): string {
   const { status, headers, body } = problemOf(error);
   return (

@@ -128,20 +128,15 @@ export class ProgressLines {
   }
 
   /**
-   * Writes one JSON line.
-   *
-   * If the primary has lost contact with its replicas, a failover may lose the writes. The line then warns
-   * the client in its `step` field. A response header can't do that, because the contact may be lost after
-   * the headers are sent. A line that a replica relays keeps the primary's warning.
+   * The field `step` warns that a failover may lose the writes. A header can't, because the primary may lose its
+   * replicas after the head is sent. A relayed line keeps the primary's warning.
    */
   #write(progress: Progress): Promise<unknown> {
     const { node, request } = this.#options;
     const position = formatPosition(progress.position);
     const document = { ...progress, position, step: progress['step'] ?? stepStamp(request, node.step) };
     if (!this.hasBegun) {
-      // The position header must give the log position of the operation's last write. That position is
-      // unknown until the operation has finished. So set the header only if this first line is also the final
-      // line.
+      // The header gives the position of the last write, which only the final line knows.
       if (progress['type'] !== 'progress') this.#ctx.set(POSITION_HEADER, position);
       this.#ctx.set('Content-Type', NDJSON_TYPE);
       this.#ctx.status = 200;

@@ -8,19 +8,15 @@ export const UNBUFFERED = { 'X-Accel-Buffering': 'no' } as const;
 
 const SLICE_BYTES = 256 * KIB;
 
-/**
- * The timeout for a client that stops reading. A response is sent in slices, and the client is disconnected
- * if one slice takes longer than `stallMs`.
- */
+/** A client is disconnected if it takes longer than `stallMs` to read one slice of a response. */
 export interface StallBound {
   readonly clock: Clock;
   readonly stallMs: number;
 }
 
 /**
- * Writes a response as fast as its client reads it. The writer waits until the kernel has accepted each
- * slice, so this process buffers at most one slice for a slow client. It does not rely on the result of
- * `res.write`, which only says whether the buffer of Node.js is full.
+ * Writes a response as fast as its client reads. It waits until the kernel has accepted each slice, so at most one
+ * is buffered here. The result of `res.write` would only say whether Node.js's buffer is full.
  */
 export class ResponseWriter {
   readonly #res: ServerResponse;

@@ -1,9 +1,6 @@
 /**
- * Decides the `Shiplog-Step` header, just before a response is sent. A node is "in step" if its reads show
- * every acknowledged write. The header warns that the node may not be in step:
- *
- * - For a read, the data may be stale.
- * - For a write, a failover may lose it.
+ * Decides the `Shiplog-Step` header, just before a response is sent. It warns that the node may not be in step: a
+ * read may be stale, and a failover may lose a write.
  */
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { LeasedReadsApi } from '../../cluster/read-leases/leased-reads-api.ts';
@@ -11,15 +8,9 @@ import type { LeasedReadsApi } from '../../cluster/read-leases/leased-reads-api.
 /** The facts about a request that its `Shiplog-Step` header depends on. */
 export interface StampedRequest {
   readonly isRead: boolean;
-  /**
-   * True if the client demanded up-to-date data (`read=step`), and this node confirmed after the read that it
-   * has every acknowledged write. The response then needs no warning of stale data.
-   */
+  /** True if the node confirmed `read=step` after the read. The response then needs no warning. */
   isVerified: boolean;
-  /**
-   * The reason (such as replica lag) why this node may have lacked acknowledged writes when it executed the
-   * request. If there is a reason, the response warns the client even if the node has caught up since.
-   */
+  /** The node's doubt when it executed the request. It causes a warning even if it has ended since. */
   earlierDoubt: StepDoubt | undefined;
 }
 
@@ -27,15 +18,11 @@ export interface StampedRequest {
 export function stepStamp(request: StampedRequest, step: LeasedReadsApi): StepDoubt | undefined {
   if (request.isVerified) return undefined;
   const doubt = request.earlierDoubt ?? step.doubt;
-  // Do not warn of replica lag (`behind`) in the response to a write. The primary executes the write, so this
-  // replica's lag does not affect it.
+  // The primary executes a write, so this replica's lag does not affect it.
   return doubt === 'behind' && !request.isRead ? undefined : doubt;
 }
 
-/**
- * If this node may be missing acknowledged writes right now, saves the reason in the request. Call this at
- * the moment when the request reads or writes its data.
- */
+/** Saves the node's doubt in the request. Call this at the moment of the read or write. */
 export function noteDoubt(request: StampedRequest, step: LeasedReadsApi): void {
   request.earlierDoubt = step.doubt;
 }

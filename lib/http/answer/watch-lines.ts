@@ -29,11 +29,8 @@ export function watchFormatOf(accept = ''): WatchFormat {
 }
 
 /**
- * Converts a 503 response into a 200 with a single error event, if the client asked for server-sent events.
- * Otherwise returns undefined.
- *
- * This makes browsers retry. An EventSource reconnects when a 200 stream ends, but never after another
- * status.
+ * For a client of server-sent events, converts a 503 into a 200 with one error event. An EventSource reconnects
+ * when a 200 stream ends, but never after another status.
  */
 export function problemAsEvent(problem: Problem, accept: string | undefined): Problem | undefined {
   if (problem.status !== 503 || watchFormatOf(accept) !== EVENTS) return undefined;
@@ -45,11 +42,7 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
   };
 }
 
-/**
- * Formats one event of a watch.
- * @param doubt set if this node may be missing changes. It gives the reason, for example that the node is
- * isolated. The client receives it in the event's `step` field.
- */
+/** @param doubt why this node may be missing changes. It becomes the event's field `step`. */
 export function watchLine(
   format: WatchFormat,
   { key, value, isBinary, expiresAtMs, deleted, kept, position }: WatchEvent,

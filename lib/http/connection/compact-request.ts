@@ -6,17 +6,12 @@ import { http } from '../../env/network/node-http.ts';
  */
 const SMALL_BYTES = 1 * KIB;
 const CAPACITY_MIN = 256;
-/**
- * When deciding whether to pause the socket, each buffered chunk counts as at least this many bytes. Even a
- * tiny chunk costs CPU time, so a flood of them has to pause the socket early.
- */
+/** A chunk counts as at least this many bytes. Tiny ones cost CPU time too, so they must pause the socket early. */
 const CHUNK_COST_BYTES = 256;
 
 /**
- * A request that merges small chunks of its body while they wait to be read.
- *
- * Node.js keeps one object for each received chunk, but pauses the socket based only on the number of bytes.
- * Without merging, 64 KiB sent in one-byte chunks would take 20 MB of memory.
+ * Merges small chunks of a body while they wait to be read. Node.js keeps an object for each chunk, but pauses the
+ * socket by bytes, so 64 KiB in one-byte chunks would take 20 MB.
  */
 export class CompactRequest extends http.IncomingMessage {
   #gathered: Buffer = EMPTY;
@@ -28,8 +23,7 @@ export class CompactRequest extends http.IncomingMessage {
    * @returns false to pause the input.
    */
   override push(chunk: Buffer | null, encoding?: BufferEncoding): boolean {
-    // Set a small chunk aside, to merge it with the following ones. The next `read` call delivers the result.
-    // Do this only while the stream has unread data, because otherwise that call might never come.
+    // Set a small chunk aside for the next `read`. That call is sure to come only if the stream has unread data.
     if (chunk !== null && chunk.length < SMALL_BYTES && this.readableLength > 0) {
       this.#gather(chunk);
       return (
@@ -42,8 +36,7 @@ export class CompactRequest extends http.IncomingMessage {
   }
 
   override read(size?: number): unknown {
-    // `push` sets small chunks aside to merge them. Hand those bytes to the stream now, so that this call can
-    // return them. Skip this step for `read(0)`, which consumes nothing.
+    // Hand over what `push` has set aside, except for `read(0)`, which consumes nothing.
     if (size !== 0) this.#flush();
     return super.read(size);
   }

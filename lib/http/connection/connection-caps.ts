@@ -1,7 +1,4 @@
-/**
- * Decides which new connections are closed immediately because a limit is reached. Every refusal is counted,
- * and each reason is logged at most once a minute.
- */
+/** Refuses new connections beyond the limits. It counts each refusal, and logs a reason at most once a minute. */
 import type { Socket } from 'node:net';
 import { readDescriptorLimit } from '../../env/disk/descriptor-limit.ts';
 import { descriptorOf } from '../../env/network/socket-outlet.ts';
@@ -9,10 +6,7 @@ import type { LogFields, Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
 const LOG_INTERVAL_MS = 60_000;
-/**
- * The number of file descriptors kept free for files and for connections to peers. A process with a low
- * descriptor limit keeps fewer: at most an eighth of its limit.
- */
+/** The descriptors kept free for files and peers, but at most an eighth of the process's limit. */
 const DESCRIPTORS_KEPT = 64;
 
 const MESSAGES = {
@@ -31,10 +25,7 @@ export class ConnectionCaps {
   readonly #loggedMs = new Map<keyof typeof MESSAGES, number>();
   #refusedCount = 0;
 
-  /**
-   * @param perAddressMax the most connections that one client address may have. It must be high enough for a
-   * load balancer, whose clients all share one address.
-   */
+  /** @param perAddressMax must allow for a load balancer, whose clients share one address. */
   constructor(options: { readonly clock: Clock; readonly logger: Logger }, perAddressMax: number) {
     this.#options = options;
     this.#perAddressMax = perAddressMax;
@@ -44,10 +35,7 @@ export class ConnectionCaps {
     return this.#refusedCount;
   }
 
-  /**
-   * Admits a connection, and counts it against its address until it closes.
-   * @returns false if the connection is refused.
-   */
+  /** Counts a connection against its address until it closes. Returns false if it is refused. */
   admit(socket: Socket): boolean {
     if (!isWithinDescriptorCap(socket, this.#descriptorLimit)) {
       return this.refuse('descriptors', { descriptorLimit: this.#descriptorLimit });
@@ -76,20 +64,14 @@ export class ConnectionCaps {
 }
 
 /**
- * Returns whether the process has enough free file descriptors to keep this connection. If the descriptors
- * ran out, libuv would silently drop new connections, and we could neither count nor log the drops.
- *
- * The check looks at the socket's descriptor number. The kernel always assigns the lowest free number, so a
- * high number means that few are left.
+ * Returns whether enough descriptors are left. Without any, libuv would drop new connections, uncounted and
+ * unlogged. The kernel assigns the lowest free number, so a high one means that few are left.
  */
 export function isWithinDescriptorCap(socket: Socket, limit = Infinity): boolean {
   return descriptorOf(socket) < limit - Math.min(DESCRIPTORS_KEPT, Math.ceil(limit / 8));
 }
 
-/**
- * Returns the key under which the connections from an address are counted. All IPv6 addresses in one /64
- * network share a key, because a single client controls the whole network.
- */
+/** Returns what an address counts as. An IPv6 client controls a whole /64, so that counts as one. */
 export function originOf(address: string): string {
   const mapped = /^::ffff:([\d.]+)$/.exec(address)?.[1];
   if (mapped !== undefined) return mapped;

@@ -1,7 +1,4 @@
-/**
- * Lists the reasons why Shiplog's own HTTP parser (the "fast path") passes a connection to node:http instead
- * of serving it. The metrics have a counter for each reason.
- */
+/** Why the fast path passes a connection to node:http. The metrics count each reason. */
 import { FOREIGN_REASONS, type ForeignReason } from './request-reader.ts';
 
 const OWN_REASONS = [
@@ -9,10 +6,7 @@ const OWN_REASONS = [
   'overload',
   /** The request's body does not fit in the memory that is set aside for request bodies. */
   'memory',
-  /**
-   * The body has not fully arrived, and the request is likely to be refused. node:http can send a refusal
-   * without waiting for the body.
-   */
+  /** A refusal is likely, and node:http can send it without waiting for the rest of the body. */
   'refused',
   /** The client stalls in the middle of a request, or sends its headers in too many small chunks. */
   'slow',

@@ -1,12 +1,8 @@
 /**
- * Serves one client connection directly from its socket, without node:http and Koa (the "fast path").
+ * Serves one connection on the fast path, and responds in request order. At a request that is no data call, it
+ * answers the earlier ones and then passes the connection to node:http.
  *
- * This class handles data requests such as `/get` and `/set`, and responds in request order. When any other
- * request arrives, the class answers all earlier requests and then passes the connection to node:http.
- *
- * To bound memory use, the connection pauses its input in two cases:
- * - The client is not reading the responses.
- * - `PENDING_MAX` requests are unanswered.
+ * To bound memory, it pauses its input while the client reads no responses, or `PENDING_MAX` are unanswered.
  */
 import type { Socket } from 'node:net';
 import type { BodyReservation } from '../../base/body-budget.ts';
@@ -26,10 +22,7 @@ import type { InputBuffer } from './node-insides.ts';
 export const PENDING_MAX = 256;
 /** If a request head arrives in more chunks than this, the connection is passed to node:http. */
 const HEAD_CHUNKS_MAX = 16;
-/**
- * The extra time that an idle connection stays open after the timeout in the Keep-Alive header. A request
- * sent just before the timeout may still be in transit. node:http waits extra time too.
- */
+/** Added to the announced keep-alive timeout, as node:http does, for a request that is still in transit. */
 const KEEP_ALIVE_EXTRA_MS = 1_000;
 /**
  * How long a closing connection stays open, so that a client that is still sending can read its last
@@ -63,10 +56,7 @@ export class FastConnection implements Requester {
   readonly #path: ConnectionOwner;
   readonly #host: FastPathHost;
   readonly #reader: RequestReader;
-  /**
-   * Detaches the socket from the read buffer that all connections share. After this call, the socket delivers
-   * its input through ordinary `data` events again.
-   */
+  /** Detaches the socket from the shared read buffer, so that its input comes as `data` events again. */
   readonly #endInput: () => void;
   readonly #outlet: SocketOutlet;
   /** The bytes that were received but not yet consumed as requests. */
@@ -74,11 +64,7 @@ export class FastConnection implements Requester {
   #restChunks = 0;
   /** If a request arrives in several chunks, this buffer collects them. It has room for the whole request. */
   #memory: Buffer | undefined;
-  /**
-   * The total size of the request that is still arriving:
-   * - undefined if there is no such request;
-   * - 0 if its head is incomplete, so that its size is not known yet.
-   */
+  /** The size of the request that is still arriving, if there is one. It is 0 until the head is complete. */
   #wantedBytes: number | undefined;
   /** The partly received request whose body has already been reserved in the memory budget. */
   #reservedFor: DataRequest | undefined;
@@ -126,10 +112,7 @@ export class FastConnection implements Requester {
     this.#endInput = path.input.open(socket, this.#onData);
   }
 
-  /**
-   * True if the client has disconnected or has closed its sending side. node:http also treats these two cases
-   * alike. When the client is gone, any request that has not started yet is dropped.
-   */
+  /** A half-close counts too, as in node:http. A request that has not started is then dropped. */
   get isGone(): boolean {
     return this.#isGone || this.#hasEnded;
   }
@@ -140,8 +123,7 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Checks the connection's timeouts. `FastPath` calls this periodically. Activity is noticed only during
-   * these calls, so a timeout may fire late, but never early.
+   * Checks the timeouts. Only these calls notice activity, so a timeout may fire late, but never early.
    * @returns true if the connection was closed or passed to node:http.
    */
   tick(nowMs: number): boolean {
@@ -155,8 +137,7 @@ export class FastConnection implements Requester {
       return false;
     }
     if (isStuck) {
-      // The client has stalled in the middle of a request. Hand the connection to node:http, so that the
-      // usual timeouts for heads and bodies apply.
+      // The client has stalled within a request. The timeouts of node:http for heads and bodies take over.
       this.#requestFallback('slow');
       return true;
     }
@@ -169,9 +150,7 @@ export class FastConnection implements Requester {
   close(): void {
     this.#isClosing = true;
     this.#socket.pause();
-    // If responses are still waiting to be sent, pass the connection to node:http. Those responses
-    // already say `Connection: keep-alive`, so the client may send more requests. node:http answers any such
-    // requests and then closes the connection.
+    // Unsent responses already say `keep-alive`, so the client may send more. node:http answers that, and closes.
     if (this.#outlet.isBusy && !this.#isDiscardingInput) this.#requestFallback('closing');
     else this.#proceed();
   }
@@ -184,27 +163,18 @@ export class FastConnection implements Requester {
     return this.#pending.length > 0;
   }
 
-  /**
-   * Returns whether the connection has received input that it can't process yet, for example a pipelined
-   * request that must wait for an earlier one.
-   */
+  /** Returns whether input has to wait, as a pipelined request does for an earlier one. */
   #hasBlockedInput(): boolean {
     return this.#rest.length > 0 && this.#wantedBytes === undefined;
   }
 
-  /**
-   * How long the connection may stay idle. It is the keep-alive timeout, or the timeout for request headers
-   * if the client has not sent anything yet.
-   */
+  /** The idle timeout: that of keep-alive, or that of a head if the client has sent nothing yet. */
   get #timeoutMs(): number {
     const { headersTimeoutMs, keepAliveTimeoutMs } = this.#host.limits;
     return this.#hasSentData ? keepAliveTimeoutMs + KEEP_ALIVE_EXTRA_MS : headersTimeoutMs;
   }
 
-  /**
-   * Parses received bytes into requests, and starts executing the requests. Responses are sent at the end of
-   * the event-loop turn. `chunk` may be overwritten after this function returns.
-   */
+  /** Starts the requests in `chunk`, which may be overwritten afterwards. Responses leave at the end of the turn. */
   readonly #onData = (chunk: Buffer): void => {
     if (this.#isDiscardingInput) return;
     this.#hasSentData = true;
@@ -216,10 +186,7 @@ export class FastConnection implements Requester {
     if (this.#hasBlockedInput() || this.#fallbackReason !== undefined) this.#proceed();
   };
 
-  /**
-   * Appends `chunk` to the input that is not consumed yet, and returns the result. If the request's size is
-   * known, the chunks are collected in one buffer of that size, so that each is copied only once.
-   */
+  /** Appends `chunk` to the unconsumed input. A request of known size gets one buffer, so each chunk is copied once. */
   #joined(chunk: Buffer): Buffer {
     const length = this.#rest.length + chunk.length;
     if (this.#memory === undefined || length > this.#memory.length) return Buffer.concat([this.#rest, chunk]);
@@ -228,8 +195,8 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Stores `rest`, the received bytes that can't be processed yet, until the connection can continue.
-   * @param isOwn true if nothing will overwrite `rest` after this call. It can then be kept without a copy.
+   * Stores input that has to wait.
+   * @param isOwn true if nothing will overwrite `rest`, so that it needs no copy.
    */
   #keep(rest: Buffer, isOwn: boolean): void {
     const wantedBytes = this.#wantedBytes ?? 0;
@@ -297,10 +264,7 @@ export class FastConnection implements Requester {
     ];
   }
 
-  /**
-   * Enables or disables the write timeout, which disconnects a client that does not read its responses. The
-   * timeout starts over whenever the client accepts any bytes.
-   */
+  /** The timeout disconnects a client that does not read. It starts over whenever the client accepts bytes. */
   #setWriteTimeout(isEnabled: boolean): void {
     if (isEnabled === this.#hasWriteTimeout) return;
     this.#hasWriteTimeout = isEnabled;
@@ -312,10 +276,7 @@ export class FastConnection implements Requester {
     this.#proceed();
   }
 
-  /**
-   * Starts the requests that were waiting, and then decides what the connection does next. It may resume
-   * reading, pause, close, or be passed to node:http.
-   */
+  /** Starts the waiting requests, and then resumes, pauses, closes or hands over the connection. */
   #proceed(): void {
     if (this.#isGone || this.#isEnding || this.#socket.destroyed) return;
     this.#path.reads.execute();
@@ -334,16 +295,11 @@ export class FastConnection implements Requester {
     }
   }
 
-  /**
-   * Closes the connection. A paused socket may have unread input. Closing it at once would cause a TCP reset,
-   * and the client could lose its last responses. So a paused socket closes in stages (see
-   * lingering-close.ts).
-   */
+  /** A paused socket may have unread input, so it closes in stages (see lingering-close.ts). */
   #end(): void {
     if (!this.#socket.isPaused() || this.#hasEnded) return this.#socket.destroySoon();
     this.#isDiscardingInput = this.#isEnding = true;
-    // Send the remaining responses, wait `LINGER_MS`, and then destroy the socket. If the client never reads
-    // those responses, the `answerIdleMs` timeout disconnects it.
+    // If the client never reads the remaining responses, `answerIdleMs` disconnects it.
     this.#socket.end(() => destroyAfter(this.#socket, this.#host.pacedClock, LINGER_MS));
     this.#socket.resume();
   }
@@ -366,10 +322,7 @@ export class FastConnection implements Requester {
     return index === bytes.length ? EMPTY : bytes.subarray(index);
   }
 
-  /**
-   * Accepts the request that starts at `index`, and returns the index at which the request ends. Returns
-   * undefined if the request is incomplete, must wait for earlier requests, or must go to node:http.
-   */
+  /** Returns the request's end, or undefined if it is incomplete, has to wait, or goes to node:http. */
   #takeRequest(bytes: Buffer, index: number): number | undefined {
     const request = this.#reader.next(bytes, index);
     if (request === 'partial') {
@@ -382,13 +335,11 @@ export class FastConnection implements Requester {
       return undefined;
     }
     const { calls, isFull } = this.#host;
-    // Make a pipelined request wait until the earlier ones are answered, so that it sees their effects. The
-    // exception is a run of unconditional `/set` requests, which commit in order anyway.
+    // A pipelined request waits, so that it sees the effects of earlier ones. Plain sets commit in order anyway.
     if (this.#isBusy() && !(this.#pending.at(-1)!.isQueued && calls.mayQueue(request))) return undefined;
     const isWhole = request.end <= bytes.length;
     this.#fallbackReason = isFull() ? 'overload' : this.#reserve(request) ? undefined : 'memory';
-    // If the body is still arriving and the request looks likely to be refused, pass the connection to
-    // node:http. It can send the refusal without waiting for the rest of the body.
+    // node:http can refuse a request without waiting for the rest of its body.
     if (!isWhole && !calls.takesBody(request)) this.#fallbackReason ??= 'refused';
     if (this.#fallbackReason !== undefined) return undefined;
     if (!isWhole) {
@@ -399,9 +350,8 @@ export class FastConnection implements Requester {
     this.#reservedFor = undefined;
     this.#pending.push(request);
     this.#path.noteRequest();
-    // If the request is a `/get` and is not pipelined, delay it until the end of this event-loop turn.
-    // Looking up many keys together is faster. Start any other request now: a delayed write could miss the
-    // disk sync that the writes of this turn share.
+    // A `/get` that is not pipelined waits for the end of the turn, because keys are looked up faster together.
+    // A delayed write could miss the sync that the turn's writes share.
     if (
       request.head.route === '/get/' &&
       this.#rest.length === 0 &&
@@ -415,10 +365,7 @@ export class FastConnection implements Requester {
     return request.end;
   }
 
-  /**
-   * Reserves memory for the request's whole body, including any part that has not arrived yet. Returns false
-   * if the memory budget has no room for it.
-   */
+  /** Reserves memory for the whole body, arrived or not. Returns false if the budget has no room. */
   #reserve(request: DataRequest): boolean {
     if (request.bodyBytes === 0 || this.#reservedFor !== undefined) return true;
     if (this.#host.calls.budgetOf(request.call).take(request.bodyBytes)) this.#reservedFor = request;
@@ -432,14 +379,11 @@ export class FastConnection implements Requester {
   }
 
   /**
-   * Receives the response to a request, and sends it after all earlier responses have been sent.
-   *
-   * A waiting response is kept without copying its body. That is safe because only responses to writes ever
-   * wait, and their buffers are not reused. (The response to a read may be in a reused buffer.)
+   * Sends the response after all earlier ones. It waits without a copy, which is safe because only responses to
+   * writes wait, and only those to reads use a reused buffer.
    */
   onAnswer(request: DataRequest, answer: DataAnswer | undefined): void {
-    // Release the request's body from the memory budget. Do not release it earlier, even if the client has
-    // disconnected: the body stays in memory until the request finishes.
+    // The body stays in memory until now, even if the client has disconnected.
     this.#releaseBody(request);
     if (this.#isGone) return answer?.memory?.release();
     // An undefined `answer` means that the request was dropped because its client left. Close the socket.

@@ -7,10 +7,7 @@ import type { WriteGuard } from '../access/write-guard.ts';
 import type { DataCalls } from '../data/data-calls.ts';
 import type { ListenerLimits } from './listener-limits.ts';
 
-/**
- * The options of the fast path, which answers data requests without going through Koa. The Koa application
- * uses these same objects.
- */
+/** The Koa application uses the same objects. */
 export interface FastPathOptions {
   readonly calls: DataCalls;
   /**
@@ -25,19 +22,13 @@ export interface FastPathOptions {
 /** The fast path's options, plus the services that the listener provides. */
 export interface FastPathHost extends FastPathOptions {
   readonly clock: Clock;
-  /**
-   * A clock that runs one due timer per event-loop turn, so that many clients that time out together do not
-   * block the event loop.
-   */
+  /** Runs one due timer a turn, so that many clients that time out together do not block the event loop. */
   readonly pacedClock: PacedClock;
   readonly limits: ListenerLimits;
   /** Gives a connection to node:http. */
   readonly accept: (socket: Socket) => void;
   /** Returns whether the listener as a whole has reached its limit of unanswered requests. */
   readonly isFull: () => boolean;
-  /**
-   * Called when a connection has closed or was handed to node:http. During shutdown, this makes the listener
-   * check again whether any requests are left to wait for.
-   */
+  /** Called when a connection closes or goes to node:http, so that a shutdown checks what is left. */
   readonly onProgress: () => void;
 }

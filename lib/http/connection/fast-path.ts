@@ -30,10 +30,7 @@ export class FastPath implements ConnectionOwner {
   readonly starts: readonly Start[];
   readonly fallbacks = new Map<FallbackReason, number>(FALLBACK_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
-  /**
-   * The sockets that node:http is serving for now. Each maps to a function that tries to detach the socket
-   * from node:http, so that this class can serve it again.
-   */
+  /** The sockets that node:http serves for now, each with a function that tries to take it back. */
   readonly #handedOver = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;
   #requestCount = 0;
@@ -81,8 +78,7 @@ export class FastPath implements ConnectionOwner {
   noteRequest(): void {
     this.#requestCount += 1;
     this.#pendingCount += 1;
-    // Schedule the sending of buffered responses now, before the new request starts. Scheduled callbacks run
-    // in order, so any slow work that the request schedules can't delay those responses.
+    // Schedule the sending first, so that slow work that the new request schedules can't delay it.
     this.#planEndOfTurn();
   }
 
@@ -92,9 +88,8 @@ export class FastPath implements ConnectionOwner {
   }
 
   /**
-   * Schedules two steps for the end of this event-loop turn: execute the `/get` requests that arrived during
-   * the turn, then send all buffered responses. A client with many connections then receives its responses
-   * together, and can process them in one go.
+   * At the end of the turn, executes its `/get` requests and sends all buffered responses. A client with many
+   * connections can then process its responses in one go.
    */
   #planEndOfTurn(): void {
     if (this.#isTurnPlanned) return;
@@ -113,10 +108,7 @@ export class FastPath implements ConnectionOwner {
     this.host.onProgress();
   }
 
-  /**
-   * Passes a connection to node:http, until `takeBack` is called. `rest` holds the bytes that the fast path
-   * has received but not consumed.
-   */
+  /** Passes a connection and its unconsumed bytes to node:http, until `takeBack` is called. */
   fallBack(
     connection: FastConnection,
     socket: Socket,
@@ -127,8 +119,7 @@ export class FastPath implements ConnectionOwner {
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
     this.#handedOver.set(socket, handOver(socket, this.host.accept));
     if (hasEnded) {
-      // The client has already closed its sending side, so `socket.unshift` can't put the unparsed bytes
-      // back. Pass them to node:http by emitting the `data` and `end` events ourselves.
+      // After a half-close, `socket.unshift` can't put the bytes back, so emit the events here.
       socket.emit('data', rest);
       socket.emit('end');
     } else {
@@ -137,10 +128,7 @@ export class FastPath implements ConnectionOwner {
     this.noteGone(connection, 0);
   }
 
-  /**
-   * Moves a connection from node:http back to the fast path, if possible. Call this after node:http has
-   * answered all requests on the connection. The next request may be one that the fast path can serve.
-   */
+  /** Takes a connection back if possible. Call this when node:http has answered all its requests. */
   takeBack(socket: Socket): void {
     if (!this.#isClosing && this.#handedOver.get(socket)?.() === true) this.take(socket, true);
   }
@@ -153,11 +141,7 @@ export class FastPath implements ConnectionOwner {
     );
   }
 
-  /**
-   * Checks all connections for timeouts, a few connections in each event-loop turn. Handling a timeout is
-   * slow. So after one timeout, the remaining checks wait for the next turn, and other clients are not held
-   * up.
-   */
+  /** Checks a few connections a turn. Handling a timeout is slow, so the checks after one wait for the next turn. */
   #tick(connections: Iterator<FastConnection>): void {
     const nowMs = this.host.clock.monotonicMs();
     for (let count = 0; count < TICK_CONNECTIONS_MAX; count += 1) {

@@ -27,8 +27,7 @@ type ReceivedHead = Pick<IncomingMessage, 'method' | 'url' | 'headers'>;
 const SILENT_ROUTES: ReadonlySet<string> = new Set(['/watch', '/wal', '/snapshot', '/usage', '/peer/']);
 
 /**
- * Watches for a half-close (the client closes its sending side) during a request. Most requests carry on. For
- * those that must not outlive their client, such as a forwarded write, this closes the connection.
+ * Closes the connection at a half-close, if the request must not outlive its client.
  * @param res the response of the request that is about to start.
  * @param node undefined for a listener that serves no node.
  */
@@ -38,11 +37,8 @@ export function handleHalfClose(res: ServerResponse, node: DataNode | undefined)
   const onEnd = (): void => {
     if (needsClient({ method, url, headers }, node)) socket.end();
   };
-  // If the client has already closed its sending side, handle that now, but only for a complete request. An
-  // incomplete request needs the connection to stay open, for one of two reasons:
-  // - fast-path.ts still holds the missing bytes. It is about to pass them to node:http, and will then emit
-  //   the socket's `end` event again.
-  // - The client never sent the missing bytes, and should still get its 400 response.
+  // An incomplete request keeps its connection. Either fast-path.ts is about to pass on the missing bytes and
+  // to emit `end` again, or the client never sent them and should get its 400.
   if (socket.readableEnded && res.req.complete) return onEnd();
   socket.once('end', onEnd);
   res.once('close', () => socket.off('end', onEnd));
@@ -70,8 +66,7 @@ function needsClient({ method, url, headers }: ReceivedHead, node: DataNode | un
 function isAwaitingPrimary(node: DataNode): boolean {
   const route = node.routing.writeRoute();
   if (!(route instanceof Promise)) return false;
-  // A promise means that a write would have to wait for a primary. Ignore a rejection of the promise: the
-  // request's handler calls `writeRoute` again later, and reports any error.
+  // The request's handler calls `writeRoute` again, and reports any error.
   route.catch(() => {});
   return true;
 }

@@ -11,15 +11,9 @@ import type { Socket } from 'node:net';
 import { BodyBudget } from '../../base/body-budget.ts';
 import { announcesBody } from '../request/request-body.ts';
 
-/**
- * A connection is paused while more than this many of its pipelined requests wait. This is a soft limit:
- * requests that were already read from the socket are still accepted after the pause.
- */
+/** A connection with more held requests is paused. Those that were already read are still accepted. */
 const COUNT_MAX = 256;
-/**
- * If too many pipelined requests wait in total, the connection with the most is closed. But that connection
- * stays open if it has no more than this number of waiting requests.
- */
+/** A connection with no more held requests than this is never closed for the total. */
 const GUARANTEED_COUNT = 16;
 /** The estimated heap size of one header name or value. */
 const HEADER_PART_BYTES = 64;
@@ -33,11 +27,8 @@ interface Held {
 export class HeldRequests {
   readonly #totalMax: number;
   /**
-   * Limits the memory of pipelined requests that wait for their turn. If one does not fit, its connection is
-   * paused.
-   *
-   * These requests are not authorized yet. They have a budget of their own, so that a client without a token
-   * can't use up the memory for the bodies of authorized requests.
+   * Held requests are not authorized yet. Their own budget keeps a client without a token from using up the memory
+   * for authorized bodies.
    */
   readonly #memory: BodyBudget;
   /** How many requests wait on each connection. An entry is not removed when its count drops to zero. */
@@ -49,10 +40,7 @@ export class HeldRequests {
     this.#memory = new BodyBudget(bytesMax);
   }
 
-  /**
-   * Counts a pipelined request that has to wait. Call the returned function when the request starts or its
-   * connection closes.
-   */
+  /** Counts a held request. Call the result when the request starts or its connection closes. */
   add(request: IncomingMessage): () => void {
     const { socket } = request;
     const held = this.#bySocket.get(socket) ?? this.#track(socket);
@@ -79,8 +67,8 @@ export class HeldRequests {
   }
 
   /**
-   * Lifts the limits on a connection's pipelined requests, and resumes reading from it. The caller must
-   * discard all further input of the connection, or its requests could pile up without limit.
+   * Lifts a connection's limits, and resumes it. The caller must discard its further input, or requests could pile
+   * up.
    */
   release(socket: Socket): void {
     const held = this.#bySocket.get(socket);
@@ -93,8 +81,7 @@ export class HeldRequests {
     const held: Held = { count: 0, overBudgetCount: 0 };
     this.#bySocket.set(socket, held);
     socket.once('close', () => this.#forget(socket));
-    // Node.js resumes the socket by itself after each complete request and each response. Pause it again if
-    // it is still over its limits.
+    // Node.js resumes the socket by itself after each complete request and each response.
     socket.on('resume', () => {
       if (this.#bySocket.has(socket) && !mayRead(held)) socket.pause();
     });
@@ -108,8 +95,7 @@ export class HeldRequests {
       if (count > countMax) [largest, countMax] = [socket, count];
     }
     if (largest === undefined) return;
-    // Subtract this connection's waiting requests from the total right away. Its `close` event comes later,
-    // and until then the total would still look too high.
+    // The `close` event comes later, and until then the total would look too high.
     this.#forget(largest);
     largest.destroy();
   }

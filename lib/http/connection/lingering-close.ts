@@ -1,11 +1,7 @@
 /**
- * Closes a connection after responding to a request that has not fully arrived.
- *
- * Closing a socket that has unread input causes a TCP reset, and the client may then lose the response. So
- * the server closes in stages (RFC 9112, 9.6):
- * - It sends the response and closes its sending side.
- * - It reads and discards input for a while, including any pipelined requests.
- * - It closes the socket.
+ * Closes a connection after responding to a request that has not fully arrived. Unread input would cause a TCP
+ * reset, and the client might lose the response. So the server closes its sending side, discards all input for a
+ * while, and only then closes the socket (RFC 9112, 9.6).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -39,10 +35,7 @@ export function answerAndClose(
   req.resume();
 }
 
-/**
- * Discards the rest of a request that is already answered, so that the connection can be reused. If the
- * request does not end within `lingerMs`, the connection is destroyed.
- */
+/** Discards the rest of an answered request to reuse its connection, but destroys that after `lingerMs`. */
 export function drainAfter(req: IncomingMessage, { clock, lingerMs }: Lingering): void {
   const { socket } = req;
   const timer = clock.setTimer(lingerMs, () => socket.destroy());

@@ -2,11 +2,7 @@ import { LIMITS } from '../../base/limits.ts';
 
 export const DEFAULT_LIMITS = {
   connectionsMax: LIMITS.connectionsMax,
-  /**
-   * This number sets two separate limits:
-   * - how many requests may be active at once, including streams;
-   * - how many pipelined requests may wait behind another request.
-   */
+  /** Limits the active requests, including streams, and separately the pipelined ones that wait. */
   waitingRequestsMax: LIMITS.waitingRequestsMax,
   /** The memory budget for all pipelined requests that wait behind another request. */
   readAheadBytesMax: LIMITS.readAheadBytesMax,

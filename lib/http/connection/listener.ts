@@ -1,8 +1,6 @@
 /**
- * Owns the listening socket, and enforces the limits that apply before the application sees a request:
- * - the size of a request's head, and the time that a client may take to send it
- * - the number of connections
- * - the number of pipelined requests
+ * Owns the listening socket, and enforces the limits that precede the application: the size and time of a request's
+ * head, and the numbers of connections and of pipelined requests.
  */
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -51,20 +49,14 @@ export interface ListenerOptions {
   readonly tls?: TlsCredentials;
   /** The application's certificate guard, if clients must present certificates. */
   readonly certificates?: CertificateGuard | undefined;
-  /**
-   * Enables the fast path, which answers data requests without node:http and Koa. If this is absent, every
-   * request goes to `handler`.
-   */
+  /** Enables the fast path. Without it, every request goes to `handler`. */
   readonly fast?: FastPathOptions;
 }
 
 export interface CloseOptions {
   /** Connections that are still open after this time are destroyed. */
   readonly graceMs: number;
-  /**
-   * A callback that should end the open streams (such as `/watch`) cleanly. The listener calls it once, after
-   * all other responses have finished. It then aborts any stream that is still open.
-   */
+  /** Ends the streams cleanly. It is called once, after all other responses. A stream that stays is aborted. */
   readonly endStreams?: () => void;
 }
 
@@ -72,17 +64,11 @@ export class HttpListener {
   readonly #server: Server;
   /** The same object as `#server` if the listener uses HTTPS, otherwise undefined. */
   readonly #secureServer: SecureServer | undefined;
-  /**
-   * The TCP sockets beneath TLS, tracked so that shutdown can destroy them. The HTTPS server itself cannot
-   * close a socket that is still in its handshake.
-   */
+  /** The TCP sockets beneath TLS. At shutdown, the HTTPS server itself can't close one that is in its handshake. */
   readonly #rawSockets = new Set<Socket>();
   readonly #options: ListenerOptions;
   readonly #limits: ListenerLimits;
-  /**
-   * A clock that fires at most one timer in each event-loop turn. It keeps the event loop responsive when
-   * many slow clients time out at once.
-   */
+  /** Runs one due timer a turn (see `FastPathHost.pacedClock`). */
   readonly #pacedClock: PacedClock;
   readonly #inFlight = new InFlightRequests();
   readonly #held: HeldRequests;
@@ -112,8 +98,7 @@ export class HttpListener {
       insecureHTTPParser: false,
       maxHeaderSize: this.#limits.headBytesMax,
       headersTimeout: this.#limits.headersTimeoutMs,
-      // Turn off the request timeout of node:http. Each route limits the time for its own request body, and a
-      // streamed body may run for ever.
+      // Each route limits the time for its own body, and a streamed body may run for ever.
       requestTimeout: 0,
       keepAliveTimeout: this.#limits.keepAliveTimeoutMs,
       connectionsCheckingInterval: Math.min(1_000, this.#limits.headersTimeoutMs),
@@ -139,9 +124,7 @@ export class HttpListener {
     this.#server.on('drop', () =>
       this.#caps.refuse('total', { connectionsMax: this.#limits.connectionsMax }),
     );
-    // By default, Node.js answers an Expect header itself. Listening for `checkContinue` and
-    // `checkExpectation` turns that off, so that a route can delay `100 Continue` until it is ready to read
-    // the body.
+    // These listeners keep Node.js from answering Expect, so a route sends `100 Continue` when it wants the body.
     for (const event of ['request', 'checkContinue', 'checkExpectation'] as const) {
       this.#server.on(event, (req: IncomingMessage, res: ServerResponse) => this.#handle(req, res));
     }
@@ -218,11 +201,9 @@ export class HttpListener {
     this.#closing = true;
     const { clock, streams } = this.#options;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
-    // Set `Connection: close` only on the last pending response of each connection. If an earlier response
-    // closed the connection, the later pipelined requests would go unanswered.
+    // Only the last response may close its connection, or later pipelined requests would go unanswered.
     for (const res of this.#inFlight.queues.map((queue) => queue.at(-1)!)) {
-      // Skip a response whose headers are already sent. Its connection stays open for the moment. If another
-      // request arrives on that connection, the response to the new request gets `Connection: close`.
+      // If the head has left, the connection stays open, and the response to its next request closes it.
       if (!res.headersSent) this.#makeLast(res);
     }
 
@@ -265,10 +246,7 @@ export class HttpListener {
       .on('connection', (socket: Socket) => detectPlainClient(socket, options));
   }
 
-  /**
-   * Makes new connections go to the fast path, which answers data requests itself, instead of to node:http.
-   * The server still counts them against its connection limit.
-   */
+  /** New connections go to the fast path. The server still counts them against its limit. */
   #installFastPath(options: FastPathOptions): FastPath {
     const event = this.#secureServer === undefined ? 'connection' : 'secureConnection';
     const [accept] = this.#server.listeners(event) as ((this: Server, socket: Socket) => void)[];
@@ -283,19 +261,14 @@ export class HttpListener {
     });
     const { certificates } = this.#options;
     this.#server.removeAllListeners(event).on(event, (socket: Socket) => {
-      // The fast path (our own HTTP parser) does not check client certificates. So give it a connection only
-      // if the certificate grants the scope `client-write`, which allows both reads and writes. All other
-      // connections go to node:http.
+      // The fast path checks no certificates, so it gets only connections that may both read and write.
       if (certificates?.allows(socket, 'client-write') ?? true) fast.take(socket);
       else accept!.call(this.#server, socket);
     });
     return fast;
   }
 
-  /**
-   * Checks the connection limits before any other handler of the `connection` event runs, so that a refused
-   * connection costs no TLS handshake.
-   */
+  /** Runs before the other handlers of `connection`, so that a refusal costs no TLS handshake. */
   #capConnections(): void {
     const listeners = this.#server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
     this.#server.removeAllListeners('connection').on('connection', (socket: Socket) => {
@@ -305,11 +278,9 @@ export class HttpListener {
   }
 
   #handle(req: IncomingMessage, res: ServerResponse): void {
-    // Ignore this request if its connection is already set to close. That is the case once an earlier
-    // response has `Connection: close`, or the client has sent an invalid or too slow request.
+    // The connection closes after an earlier response, or after an invalid or too slow request.
     if (this.#inFlight.isGivenUp(req.socket)) {
-      // Stop parsing, but keep reading and discarding input. Unread input would cause a TCP reset, and the
-      // client could lose its last responses.
+      // Stop parsing, but keep reading (see lingering-close.ts).
       req.socket.removeAllListeners('data').on('data', () => {});
       this.#held.release(req.socket);
       return;
@@ -318,9 +289,7 @@ export class HttpListener {
     this.#unreadable.noteHead(req.socket);
     const isFull = this.#isFull();
     const before = this.#inFlight.add(res);
-    // Disconnect a client that stops reading its response. Two cases are exempt:
-    // - No output is waiting, so there is nothing for the client to read.
-    // - The response is a stream. Streams have their own timeouts.
+    // Disconnect a client that leaves output unread. Streams have their own timeouts.
     res.setTimeout(this.#limits.answerIdleMs, () => {
       this.#pacedClock.inTurn(() => {
         if (!this.#options.streams.has(res) && (res.socket?.writableLength ?? 0) > 0) res.destroy();
@@ -333,10 +302,7 @@ export class HttpListener {
         this.#fast?.takeBack(socket);
       }
     });
-    // Close the connection after this response in two cases:
-    // - The server is shutting down.
-    // - The request has an Upgrade header. Node.js then drops the rest of the received chunk, so it could
-    //   resume parsing in the middle of the next request.
+    // After an Upgrade header, Node.js drops the rest of the chunk, and could resume within the next request.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
     if (!isFull) return this.#begin(req, res);
@@ -361,26 +327,19 @@ export class HttpListener {
     this.#inFlight.giveUp(res.req.socket);
   }
 
-  /**
-   * Starts a pipelined request after the previous one has finished (RFC 9112, 9.3.2), so that a request
-   * behind a write sees that write.
-   */
+  /** A pipelined request starts after the previous one, so that it sees that one's write (RFC 9112, 9.3.2). */
   #handleAfter(before: ServerResponse, req: IncomingMessage, res: ServerResponse): void {
     const endWait = this.#held.add(req);
     const proceed = (): void => {
       endWait();
       if (!req.socket.destroyed) this.#begin(req, res);
     };
-    // Start this request when the previous response is done. If the request has no body, wait one more
-    // event-loop turn. Such requests can finish synchronously, so a thousand pipelined ones could otherwise
-    // run back to back and delay other clients.
+    // A request without a body waits one more turn. It can finish synchronously, so a thousand of them would
+    // otherwise run back to back and delay other clients.
     before.once('close', () => (announcesBody(req) ? proceed() : this.#options.clock.defer(proceed)));
   }
 
-  /**
-   * Refuses a CONNECT request by destroying its connection. After a CONNECT, Node.js no longer emits `close`
-   * on the connection's unfinished responses, so this method emits it.
-   */
+  /** After a CONNECT, Node.js emits no `close` on the connection's unfinished responses, so this does. */
   #refuseTunnel(socket: Socket): void {
     socket.destroy();
     for (const res of this.#inFlight.over(socket)) {
@@ -389,13 +348,9 @@ export class HttpListener {
     }
   }
 
-  /**
-   * Returns whether only read-only streams, such as `/watch`, are still being served. Requests that are
-   * pipelined behind such a stream do not count.
-   */
+  /** Returns whether only read-only streams are left. Requests that are pipelined behind one do not count. */
   #hasOnlyStreams(): boolean {
-    // Connections that bypass node:http (the "fast path") are closed at shutdown as soon as they are idle. So
-    // if one is left, it still has a request to answer.
+    // At shutdown, the fast path closes idle connections, so one that is left has a request to answer.
     if (this.#fast !== undefined && this.#fast.connectionCount > 0) return false;
     return this.#inFlight.queues.every(
       ([res]) => this.#options.streams.has(res!) && !this.#options.streams.hasWrites(res!),

@@ -24,10 +24,7 @@ function internalsOf(socket: Socket): SocketInternals {
 
 /** The size of the shared read buffer, which matches libuv's default read size. */
 const SIZE_BYTES = 64 * KIB;
-/**
- * For socket reads of up to this length, the `Buffer` view of the received bytes is cached and reused.
- * Requests are rarely longer.
- */
+/** Reads up to this length reuse a cached view. Requests are rarely longer. */
 const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 
 /**
@@ -37,27 +34,18 @@ const KEPT_VIEW_BYTES_MAX = 4 * KIB;
 type OnRead = (length: number) => boolean;
 
 /**
- * One read buffer that many sockets share. By default, Node.js allocates a new 64 KiB buffer for every read.
- * That accounts for an eighth of the cost of a short request.
- *
- * The `onread` option of net.Socket lets a socket reuse a buffer, but a server cannot pass options to the
- * sockets that it accepts. So this class sets the private fields behind that option directly.
+ * One read buffer for many sockets. Node.js would allocate 64 KiB for each read, which is an eighth of the cost of
+ * a short request. A server can't pass the option `onread` to the sockets that it accepts, so this class sets the
+ * private fields behind it.
  */
 export class InputBuffer {
   readonly #bytes = Buffer.allocUnsafeSlow(SIZE_BYTES);
-  /**
-   * `#views[n]` caches a subarray of the first n bytes of the buffer. Requests often have the same length, so
-   * this saves creating a subarray for each one.
-   */
+  /** `#views[n]` is the buffer's first n bytes. Requests often have the same length. */
   readonly #views: Buffer[] = [];
 
   /**
-   * Makes the socket read into the shared buffer and pass its input to `onBytes`. The input bypasses the
-   * socket's stream. The bytes are valid only during the callback.
-   *
-   * The caller must still listen for `data` events, which deliver:
-   * - any bytes that were put back with `socket.unshift`;
-   * - all input, if the socket can't use the shared buffer.
+   * Passes the socket's input to `onBytes` instead of its stream. The bytes are valid only during the callback.
+   * `data` events still deliver what `unshift` has put back, and all input if the socket can't use the buffer.
    * @returns a function that sends the input to the stream again.
    */
   open(socket: Socket, onBytes: (bytes: Buffer) => void): () => void {
@@ -84,10 +72,7 @@ export class InputBuffer {
 
 const NAMES = namesOfOnRead();
 
-/**
- * Finds the private symbols that Node.js uses as property keys for a socket's `onread` option. Returns
- * undefined if this version of Node.js has no such symbols.
- */
+/** Finds the private symbols behind `onread`, if this version of Node.js has them. */
 function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } | undefined {
   const option = { buffer: Buffer.alloc(1), callback: () => true };
   const socket = new Socket({ onread: option });
@@ -101,20 +86,15 @@ function namesOfOnRead(): { readonly buffer: symbol; readonly onRead: symbol } |
 
 // ——— Controlling how node:http treats a connection ———
 
-/**
- * Makes the server finish its responses when a client closes its sending side. By default, node:http drops
- * the unfinished responses.
- */
+/** By default, node:http drops unfinished responses when a client closes its sending side. */
 export function allowHalfOpen(server: Server): void {
   Object.assign(server, { httpAllowHalfOpen: true });
 }
 
 /**
  * Gives a connection to a node:http server, as if the server had accepted it.
- *
- * Returns a function that takes the connection back between two requests. If the connection can't be taken
- * back, the function changes nothing and returns false. For example, another request may have begun, or this
- * version of Node.js may not expose its HTTP parser.
+ * @returns a function that takes it back between two requests. That changes nothing and returns false if, for
+ * example, another request has begun, or Node.js does not expose its parser.
  */
 export function handOver(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
@@ -125,8 +105,7 @@ export function handOver(socket: Socket, accept: (socket: Socket) => void): () =
   return () => {
     const { parser, _httpMessage: answer } = internalsOf(socket);
     if (parser?.finish === undefined || answer != null || !socket.readable || !socket.writable) return false;
-    // Do not take the connection back if the parser is in the middle of another request. `finish` returns an
-    // error in that case, and the parser can still continue afterwards.
+    // Within a request, `finish` returns an error, and the parser can still continue.
     if (parser.finish() !== undefined) return false;
     for (const [event, listener] of added) socket.off(event, listener);
     // Pretend to node:http that the socket has closed, so that node:http frees the socket's parser.

@@ -11,15 +11,9 @@ import { ClientGoneError } from '../request/request-chunks.ts';
  * before it has sent anything fails with the signal's reason.
  */
 export class OpenStreams {
-  /**
-   * Called when a response becomes a long-lived stream, such as `/watch`. A server that is shutting down
-   * waits only for ordinary responses, so it needs to know that this one no longer counts.
-   */
+  /** Called when a response becomes a stream, because a shutdown waits only for ordinary responses. */
   onOpened: () => void = () => {};
-  /**
-   * The open streams. `hasWrites` marks a stream over which a client sends writes. Shutdown ends those
-   * streams first, while the node can still execute their writes.
-   */
+  /** Shutdown first ends the streams with `hasWrites`, while the node can still execute their writes. */
   readonly #open = new Map<
     ServerResponse,
     { readonly controller: AbortController; readonly hasWrites: boolean }
@@ -44,8 +38,7 @@ export class OpenStreams {
   /** Registers `res` as an open stream. Returns a signal that aborts when the stream should end. */
   open(res: ServerResponse, { hasWrites = false }: { readonly hasWrites?: boolean } = {}): AbortSignal {
     const controller = new AbortController();
-    // Check the access token again. The request may have waited for this node to catch up with the log, and
-    // the token may have been revoked meanwhile.
+    // The token may have been revoked while the request waited for this node to catch up.
     if (!this.#isAllowed(res.req)) res.destroy();
     // Do not register a destroyed response: its `close` event may have passed, so its entry would never be
     // removed.
@@ -63,10 +56,7 @@ export class OpenStreams {
     return controller.signal;
   }
 
-  /**
-   * Destroys every open stream whose request fails the access check `isAllowed`, for example because its
-   * token was revoked. Streams that open later get the same check.
-   */
+  /** Destroys the streams that fail `isAllowed`, as after a revocation. Later streams get the same check. */
   cutUnless(isAllowed: (request: IncomingMessage) => boolean): void {
     this.#isAllowed = isAllowed;
     for (const res of this.responses()) if (!isAllowed(res.req)) res.destroy();

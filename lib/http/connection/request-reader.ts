@@ -39,33 +39,19 @@ export type ForeignReason = (typeof FOREIGN_REASONS)[number];
 export const HEAD_BYTES_MAX = 8 * KIB;
 export const BODY_BYTES_MAX = 1 * MIB;
 
-/**
- * A cache of recently parsed request heads, shared by all connections.
- *
- * Entries are looked up by the head's text, with two parts left out: the KEY of a path like `/get/KEY`, and
- * the value of `Idempotency-Key`. So requests that differ only in those parts share an entry.
- */
+/** Recently parsed heads of all connections, by their text without the path's key and the value of `Idempotency-Key`. */
 export type KnownHeads = Map<string, CachedHead>;
 const KNOWN_HEADS_MAX = 512;
 
-/**
- * Parses the requests of one connection. Clients usually send the same headers each time, so the reader
- * caches the request heads that it has recently parsed.
- */
+/** Parses the requests of one connection. It caches heads, because clients usually repeat their headers. */
 export class RequestReader {
   readonly #starts: readonly Start[];
   readonly #headBytesMax: number;
   readonly #requester: Requester;
-  /**
-   * Returns the current guard, which checks the Host and Origin headers of write requests. A configuration
-   * reload may replace the guard.
-   */
+  /** Returns the current guard, which a reload may replace. */
   readonly #guard: () => WriteGuard;
   readonly #known: KnownHeads;
-  /**
-   * Caches the last request head that the client sent for each method and route, such as `GET /get/`. If the
-   * next one matches, it need not be parsed. The array has the same order as `#starts`.
-   */
+  /** The last head for each of `#starts`. If the next one matches, it need not be parsed. */
   readonly #remembered: (CachedHead | undefined)[] = [];
 
   constructor(
@@ -139,8 +125,7 @@ export class RequestReader {
     if (!matchesAt(bytes, searchEnd, VERSION)) {
       return fieldsStart > bytes.length ? this.#unfinished(bytes, index) : 'version';
     }
-    // Search for the empty line that ends the head. Start at the request line's own CRLF, because a request
-    // may have no headers.
+    // The search starts at the request line's own CRLF, because a request may have no headers.
     const lastLineEnd = bytes.indexOf(EMPTY_LINE, fieldsStart - CRLF.length);
     if (lastLineEnd === -1) return this.#unfinished(bytes, index);
     const end = lastLineEnd + EMPTY_LINE.length;
@@ -185,10 +170,7 @@ export class RequestReader {
     }
   }
 
-  /**
-   * Classifies input that could not be parsed as a data request. Returns `partial` if more bytes could still
-   * make it one. Otherwise returns the reason to leave it to node:http.
-   */
+  /** Returns `partial` if more bytes could still make the input a data request. */
   #unfinished(bytes: Buffer, index: number): ForeignReason | 'partial' {
     if (bytes.length - index > this.#headBytesMax) return 'large-head';
     const lengthMax = Math.max(...this.#starts.map(({ text }) => text.length));
@@ -233,10 +215,7 @@ const QUESTION_MARK = 0x3f;
 const VERSION = Buffer.from(' HTTP/1.1\r\n');
 const CRLF = Buffer.from('\r\n');
 const EMPTY_LINE = Buffer.from('\r\n\r\n');
-/**
- * Three lookup tables say which bytes are allowed in a URL's key, in its query, and in an idempotency key.
- * None of them allows non-ASCII bytes, which node:http refuses too.
- */
+/** The bytes allowed in a key, a query and an idempotency key. Like node:http, they exclude non-ASCII. */
 const IN_KEY = allBut('?#');
 const IN_QUERY = allBut('#');
 const VISIBLE = allBut('');
@@ -266,10 +245,7 @@ function endOf(set: Uint8Array, bytes: Buffer, index: number): number {
 }
 
 interface CachedHead {
-  /**
-   * The raw bytes of the request head, from the end of the key in the path (`/get/KEY`) onwards. If there is
-   * an `Idempotency-Key` header, the bytes stop before its value, because that differs in each request.
-   */
+  /** The head from the end of the path's key on, up to the value of any `Idempotency-Key`, which varies. */
   readonly rest: Buffer;
   /** The head's bytes after the value of `Idempotency-Key`, or undefined if there is no such header. */
   readonly afterIdempotencyKey: Buffer | undefined;
@@ -279,10 +255,7 @@ interface CachedHead {
 
 const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
-/**
- * Compares the request head in `bytes` with a cached head. The comparison starts at `keyEnd`, just after the
- * key in the URL path. Returns the index at which the body starts, or -1 if the heads differ.
- */
+/** Returns where the body starts, or -1 if the head differs from the cached one after `keyEnd`. */
 function endOfHead(
   bytes: Buffer,
   keyEnd: number,
@@ -316,10 +289,7 @@ const FRAMING: ReadonlySet<string> = new Set([
   'proxy-connection',
   'http2-settings',
 ]);
-/**
- * Matches the headers that may occur more than once in a request. Repeats are harmless, because the handlers
- * of `/get`, `/set` and the like never read these headers.
- */
+/** These headers may be repeated, because no data call reads them. */
 const REPEATED = /^(?:x-.*|cookie|via|forwarded)$/;
 
 /** Parses the header lines in `bytes`, which end with the empty line. */

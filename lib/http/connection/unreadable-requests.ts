@@ -25,20 +25,14 @@ const LINGER_MS = 1_000;
 export class UnreadableRequests {
   readonly #options: UnreadableRequestsOptions;
   readonly #refused = new WeakSet<Socket>();
-  /**
-   * The timers of clients that get extra time to send their request headers. A client gets extra time if its
-   * headers timed out during a period in which this server was not reading from the socket.
-   */
+  /** The timers that `#extendDeadline` has set. */
   readonly #lateHeads = new WeakMap<Socket, Timer>();
 
   constructor(options: UnreadableRequestsOptions) {
     this.#options = options;
   }
 
-  /**
-   * Call this when a request head has fully arrived. If the client was given extra time to send the head,
-   * this cancels the timer.
-   */
+  /** Call this when a head has fully arrived. It ends any extra time. */
   noteHead(socket: Socket): void {
     this.#lateHeads.get(socket)?.cancel();
   }
@@ -52,22 +46,17 @@ export class UnreadableRequests {
     }
     this.#refused.add(socket);
     const { inFlight, pacedClock } = this.#options;
-    // Ignore the parse error if the connection is already set to close and all requests in progress have
-    // fully arrived. The invalid bytes then come after the last request that we will answer.
+    // The invalid bytes follow the last request that this connection will answer.
     if (inFlight.isGivenUp(socket) && inFlight.over(socket).every((res) => res.req.complete)) return;
     inFlight.giveUp(socket);
-    // Node.js reports timeouts in a batch, once a second. Answer each one in its own event-loop turn, so that
-    // a large batch does not delay other clients.
+    // Node.js reports timeouts in a batch, once a second. One a turn does not delay other clients.
     if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') pacedClock.inTurn(() => this.#answer(error, socket));
     else this.#answer(error, socket);
   }
 
   /**
-   * Gives a client more time to send a request head. This is for a head that timed out while this server had
-   * paused the socket.
-   *
-   * The timeout starts over when the socket resumes. We set our own timer for it, because Node.js reports a
-   * head's timeout only once.
+   * Starts a head's timeout over when the socket resumes, if it ran out while this server had paused the socket.
+   * That takes a timer, because Node.js reports a head's timeout only once.
    */
   #extendDeadline(error: NodeJS.ErrnoException, socket: Socket): void {
     const { pacedClock, limits } = this.#options;
@@ -78,10 +67,7 @@ export class UnreadableRequests {
     });
   }
 
-  /**
-   * Sends the error response after the responses to all earlier requests. Otherwise the client would think
-   * that the error belongs to an earlier request.
-   */
+  /** The error follows all earlier responses, or the client would attribute it to an earlier request. */
   #answer(error: NodeJS.ErrnoException, socket: Socket): void {
     if (error.code === 'ECONNRESET' || socket.bytesRead === 0) {
       // The client has left or never sent a byte, so there is nothing to answer.
@@ -89,8 +75,7 @@ export class UnreadableRequests {
       return;
     }
     if (!socket.writable) {
-      // Our sending side is already closed, so we cannot send an error response. Keep the socket open a
-      // little longer, so that the client can read the previous response.
+      // The sending side is closed, so no error can leave. Give the client time to read the previous response.
       destroyAfter(socket, this.#options.pacedClock, LINGER_MS);
       return;
     }

@@ -55,8 +55,7 @@ export function batchCall(parseBody: ParseWrite = parse): DataCall {
 }
 
 /**
- * Validates everything but the body. The getters of `head` throw on invalid input, so this function reads
- * them and discards their values.
+ * Validates everything but the body, by reading the getters of `head`.
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
@@ -134,24 +133,16 @@ function answerTo(
 }
 
 const WRITTEN = Buffer.from('{"outcome":"written","position":');
-/**
- * An upper bound on the bytes of JSON in one operation's result, not counting its log position and counter
- * value. The JSON around the list of results also fits in this many bytes. The bound is used to size the
- * response buffer.
- */
+/** Bounds the JSON of one result without its position and count, and also the JSON around the list. */
 const FIXED_BYTES_MAX = 52;
 
-/**
- * Builds the JSON response body of a successful batch. It is safe to build by hand, because positions and
- * numbers need no escaping.
- */
+/** Building the JSON by hand is safe, because positions and numbers need no escaping. */
 function documentOf({
   position,
   ack,
   results,
 }: Extract<BatchResult, { readonly outcome: 'written' }>): ByteRange {
-  // Allow room for one log position in each result. No operation has a higher position than the batch itself,
-  // so the text of the batch's position is the longest.
+  // No operation has a higher position than the batch, so none has a longer text.
   const bytesEach = FIXED_BYTES_MAX + (position === null ? 0 : formatPosition(position).length);
   const json = new ByteWriter(
     Buffer.allocUnsafe(
@@ -230,10 +221,7 @@ export function writesIn(document: JsonObject, mayBeEmpty = false): readonly Bat
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent', 'ifAbsentSince'];
-/**
- * The kinds of operation in a batch, each with its allowed JSON fields and its parser. The name of a kind is
- * also the field that holds the key, as in `{"del":"key"}`.
- */
+/** The name of a kind is also the field that holds the key, as in `{"del":"key"}`. */
 const KINDS = {
   set: {
     fields: ['set', ...VALUE_FIELDS, ...EXPIRY_FIELDS, ...CONDITION_FIELDS],

@@ -98,27 +98,19 @@ export class DataCalls implements CallContext {
     this.#writeBodies = options.requestBodies;
   }
 
-  /**
-   * Returns the memory budget for this route's request bodies. The caller must reserve each body's size in
-   * the budget, and release it when the request is answered.
-   */
+  /** The caller must reserve each body's size in this budget, until the request is answered. */
   budgetOf({ bodies }: Pick<DataCall, 'bodies'>): BodyBudget {
     return bodies === 'of reads' ? this.#readBodies : this.#writeBodies;
   }
 
-  /**
-   * Returns whether the request may start while earlier writes of its connection are still unanswered. Only
-   * unconditional sets that this node executes itself may do so (see `DataRequest.isQueued`).
-   */
+  /** Returns whether the request may overlap earlier writes: only a plain set that this node executes may. */
   mayQueue(request: DataRequest): boolean {
     return this.takesBody(request) && request.call.mayQueue?.(request.head) === true;
   }
 
   /**
-   * Returns whether this node expects to execute the request itself. Only then is the request's body worth
-   * receiving. Returns false in two cases:
-   * - The request's URL or headers are invalid, or its token does not cover the key.
-   * - The request is a write, and this node is not a primary that accepts writes right now.
+   * Returns whether the body is worth receiving. It is not if the head is invalid, the token does not cover the
+   * key, or the request is a write that this node would not execute right now.
    */
   takesBody(request: DataRequest): boolean {
     try {
@@ -148,12 +140,7 @@ export class DataCalls implements CallContext {
     );
   }
 
-  /**
-   * Executes several requests for the same route.
-   *
-   * The latency metric is measured once for the whole group. Every request that is answered before this
-   * method returns is recorded with that duration.
-   */
+  /** Executes requests for one route. All that are answered at once count with the latency of the whole group. */
   executeAll(requests: readonly DataRequest[]): void {
     const beganMs = this.clock.monotonicMs();
     this.#answeredTogether = 0;

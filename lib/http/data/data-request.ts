@@ -50,10 +50,7 @@ export interface DataCall extends Route {
    * it is done, which avoids the cost of a promise.
    */
   readonly answer: (request: DataRequest, calls: CallContext) => DataAnswer | Promise<DataAnswer> | void;
-  /**
-   * Returns whether this request may overlap with others on its connection. If that is true of two pipelined
-   * requests in a row, the second starts before the first is answered.
-   */
+  /** If this is true of two pipelined requests in a row, the second starts before the first is answered. */
   readonly mayQueue?: (head: RequestHead) => boolean;
   /** Returns true if a client provokes this refusal on purpose, so that it is not counted as one. */
   readonly isProbe?: (request: DataRequest, status: number) => boolean;
@@ -82,10 +79,7 @@ export interface CallContext {
   fail(request: DataRequest, error: unknown): void;
 }
 
-/**
- * A request that may have to wait. For example, it may wait until this node reaches a log position, or until
- * there is a new primary.
- */
+/** A request that may have to wait, for example for a position or for a new primary. */
 export interface WaitingRequest extends StampedRequest {
   readonly head: RequestHead;
   readonly requester: Client;
@@ -93,31 +87,19 @@ export interface WaitingRequest extends StampedRequest {
   readonly grant: Grant;
 }
 
-/**
- * A data request whose token allows its route. It has one of three sources: the fast path, Koa, or a replica
- * that forwarded it.
- */
+/** A data request whose token allows its route. It comes from the fast path, Koa or a replica. */
 export class DataRequest implements WaitingRequest {
   readonly call: DataCall;
   readonly head: RequestHead;
   readonly requester: Requester;
   readonly grant: Grant;
-  /**
-   * The offset in the input buffer at which this request ends and the next one begins. It lies beyond the
-   * buffer if the body is still incomplete.
-   */
+  /** The request's end in the input buffer. It lies beyond the buffer while the body is incomplete. */
   readonly end: number;
   /** The size of the body in the input buffer. It is 0 if the body is read separately, with `readBody`. */
   readonly bodyBytes: number;
-  /**
-   * The value of the Idempotency-Key header. It is stored here and not in `head`, because requests with
-   * different idempotency keys share one cached `head` object.
-   */
+  /** It is not in `head`, because requests with different idempotency keys share one head. */
   idempotencyKey: string | undefined;
-  /**
-   * True once this write is queued for commit. From then on, no later write can overtake it. So the next
-   * unconditional `/set` on the same connection may start without waiting for this write's response.
-   */
+  /** True once no later write can overtake this one, so that the connection's next plain set may start. */
   isQueued = false;
   isVerified = false;
   /** True once a read has waited for the fills of the keys that it has missed. */
@@ -212,10 +194,7 @@ export class DataRequest implements WaitingRequest {
     );
   }
 
-  /**
-   * Copies key and body out of the connection's buffer. Call this before any wait, because the next request
-   * may overwrite that buffer.
-   */
+  /** Copies key and body. Call this before any wait, because the next request may overwrite the buffer. */
   keep(): void {
     if (!this.#isKept) this.moveTo(Buffer.allocUnsafe(this.#keyEnd - this.#keyStart + this.bodyBytes), 0);
     this.#isKept = true;

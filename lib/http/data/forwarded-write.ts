@@ -42,9 +42,8 @@ export function forwardedWriteOf(
 export function relayedAnswer({ status, headers, body }: ForwardedResponse, visible: Position): DataAnswer {
   const position = parsePosition(headers['shiplog-position'] ?? '');
   const ack = headers['shiplog-ack'] ?? '';
-  // If the primary responded with a plain OK, as it usually does, build the response from a cached template.
-  // There is one template for each value of the `Shiplog-Ack` header. Numbers in that header are limited to
-  // four digits, so that a faulty primary can't grow the cache without bound.
+  // The usual plain OK uses a cached template for each `Shiplog-Ack`. Four digits at most keep a faulty primary
+  // from growing the cache without bound.
   if (
     status === 200 &&
     position !== undefined &&

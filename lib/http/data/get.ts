@@ -59,10 +59,8 @@ function get(request: DataRequest, calls: CallContext): Answering {
 }
 
 /**
- * Awaits the given promise, then reads the key and builds the response. The value is read as a copy,
- * because bytes in the row cache could be overwritten before the response is sent.
- * @param hasTurn true if `waiting` comes from `untilTurn`, which gives this request its own turn of the event
- * loop. Encoding a large value as JSON is slow, so it is done only in such a turn.
+ * Reads the key after a wait, as a copy: the row cache could be overwritten before the response is sent.
+ * @param hasTurn true if `waiting` comes from `untilTurn`. Only then may a large value be encoded as JSON.
  */
 async function readAfter(
   waiting: Promise<void>,
@@ -75,10 +73,7 @@ async function readAfter(
   return whenEverywhere(rowOf(calls.node.reads.read(textOf(request.key))), request, calls, hasTurn);
 }
 
-/**
- * Responds with `row`, but first waits until every node that serves up-to-date reads has this version of the
- * row. Otherwise a client could read the new value here, and then the old value on another node.
- */
+/** Responds with `row` after `untilEverywhere`. */
 function whenEverywhere(
   row: Row | undefined,
   request: DataRequest,
@@ -87,9 +82,8 @@ function whenEverywhere(
 ): Answering {
   const filling = row === undefined && untilFillsShown(request, calls.node, () => [textOf(request.key)]);
   if (filling) return readAfter(filling, request, calls, false);
-  // Take the log position for the response before any wait, so that the position matches `row`. The key may
-  // change during the wait. If the response had a later position, a client that starts a watch from that
-  // position would miss the change.
+  // Take the position before any wait, so that it matches `row`. A watch from a later position would miss a
+  // change during the wait.
   const { node } = calls;
   const lsn = row?.position.lsn;
   const visible = isReplicated(node)
@@ -159,10 +153,7 @@ function rowOf(found: ReadResult | undefined): Row | undefined {
   return { value: isBinary(value) ? { ...rangeOf(value), isBinary: true } : value, position, expiresAtMs };
 }
 
-/**
- * Looks a key up in the row cache, without creating a string. Returns null if the key is known to be missing,
- * and undefined on a cache miss.
- */
+/** Creates no string. Returns null if the key is known to be missing, and undefined on a cache miss. */
 function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
   const offset = hot?.rows.find(key.bytes, key.start, key.end);
@@ -180,10 +171,7 @@ function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   };
 }
 
-/**
- * Removes `Content-Length` from the response to a HEAD request for a large JSON value. To find the length,
- * the server would have to encode the value as JSON, which is expensive.
- */
+/** HEAD omits the `Content-Length` of a large JSON value, because encoding it is expensive. */
 function unmeasured({ status, headers, body }: DataAnswer): DataAnswer {
   const { 'Content-Length': _length, ...others } = headers;
   return { status, headers: others, body };

@@ -138,8 +138,7 @@ function documentOf(
 }
 
 function nextTarget(asked: Query, after: string): string {
-  // Build the URL of the next page from the same query, with a new `after` key. Drop `min` and `wait`, which
-  // make a request wait until this node reaches a log position. The node has already reached it.
+  // The next page needs neither `min` nor `wait`, because the node has reached that position.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
   return `keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }

@@ -11,11 +11,8 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
- * Limits the total number of array elements and object fields in a JSON body. If a request may list N keys or
- * operations, its body may have N times this many elements and fields.
- *
- * The limit is generous on purpose. A list that is slightly too long still parses, and so gets the clearer
- * error `batch-too-large`.
+ * A body may have this many elements and fields for each key or operation that it may list. That is generous, so
+ * that a list that is slightly too long gets the clearer error `batch-too-large`.
  */
 export const ENTRIES_PER_ITEM = 16;
 
@@ -64,8 +61,7 @@ export function listOf(
 }
 
 /**
- * Validates each item of a list. Error messages need the item's path (such as `keys[3]`), but building paths
- * is slow. So the list is checked without paths, and checked again with them only if an item is invalid.
+ * Building paths such as `keys[3]` for errors is slow, so only an invalid list is checked again with them.
  * @throws the error of `check`.
  */
 export function checkEach<Item>(

@@ -65,12 +65,8 @@ async function mget(request: DataRequest, calls: CallContext): Promise<DataAnswe
 }
 
 /**
- * Reads the keys and builds the response. The values and the log position are read synchronously, so no write
- * can come between them.
- *
- * A large response is slow to build. So the function first waits for an event-loop iteration of its own (see
- * `untilTurn`), and then calls itself again.
- * @param hasTurn true in that second call.
+ * Reads the values and the position synchronously, so no write can come between them. For a large response, it
+ * waits with `untilTurn` and calls itself again, with `hasTurn`.
  */
 function answerWith(
   keys: readonly string[],

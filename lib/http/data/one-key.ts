@@ -59,10 +59,8 @@ export function refuseBody({ headers }: RequestHead, hint: string): void {
 }
 
 /**
- * Returns the body size limit for a request that must have no body. A chunked request gets a limit of zero,
- * because only reading the body shows whether it is empty. Other requests need no limit (undefined), because
- * their Content-Length shows whether they have a body.
- * @param hint text for the error message, which tells the client where to put the content instead.
+ * Returns a limit of zero for a chunked body, because only reading shows whether it is empty. `refuseBody` covers
+ * other requests.
  */
 export function emptyBodyBounds({ headers }: RequestHead, hint: string): BodyBounds | undefined {
   if (headers['transfer-encoding'] === undefined) return undefined;
@@ -73,10 +71,7 @@ function unexpectedBody(hint: string): ShiplogError {
   return new ShiplogError('bad-request', `the request has a body, expected none: ${hint}`);
 }
 
-/**
- * Builds a write that consists of one operation. The write takes its condition and its idempotency key from
- * the request.
- */
+/** Builds a write of one operation, with the request's condition and idempotency key. */
 export function singleWrite(call: WriteCall, operation: RequestedOperation): ParsedWrite {
   const { head } = call.request;
   return (writes) => {

@@ -50,11 +50,8 @@ export class RequestHead {
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
   /**
-   * These two fields let repeated requests skip the checks that this head has already passed:
-   * - `#admittedBy` is the guard that accepted the access token.
-   * - `#allowedBy` is the guard that accepted the Host and Origin headers.
-   *
-   * A configuration reload replaces the guards, so the checks run again.
+   * The guards that have accepted this head, so that a repeated request skips their checks. A reload replaces the
+   * guards, so the checks run again.
    */
   #admittedBy: AccessGuard | undefined;
   #allowedBy: WriteGuard | undefined;
@@ -73,10 +70,7 @@ export class RequestHead {
     this.idempotencyKey = headers[IDEMPOTENCY_HEADER] as string | undefined;
   }
 
-  /**
-   * Checks that the request's access token allows its route, and returns the token's grant.
-   * @throws ShiplogError `token-required` or `scope-required`.
-   */
+  /** @throws ShiplogError `token-required` or `scope-required` unless the token allows the route. */
   checkAccess(guard: AccessGuard): Grant {
     if (guard !== this.#admittedBy) {
       this.#grant = guard.check(this.headers.authorization, this.#declared.scope);
@@ -86,10 +80,7 @@ export class RequestHead {
   }
 
   /**
-   * Checks the Host and Origin headers of a write, to refuse writes from foreign web pages.
-   *
-   * Do not use this if the request line has a full URL, as in `POST http://host/set/a`. This method would not
-   * check the host in that URL.
+   * Do not use this if the request line has a full URL, whose host it would not check.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   checkOrigin(guard: WriteGuard): void {
@@ -120,12 +111,8 @@ export class RequestHead {
   }
 
   /**
-   * Returns, as one string, the parts of the head that affect what a write stores:
-   * - the query parameters that are specific to this route;
-   * - the `If-Match` and `If-None-Match` headers.
-   *
-   * The string is a JSON array without its brackets. It is hashed to tell a true retry from a different
-   * request that reuses the same `Idempotency-Key`.
+   * The parts of the head that affect what a write stores, as a JSON array without brackets: the route's own
+   * parameters and the conditions. They go into the fingerprint (see request/idempotency-key.ts).
    */
   get terms(): string {
     const own = (name: string): string[] =>

@@ -28,10 +28,7 @@ function set(request: DataRequest, calls: CallContext): void {
   new WriteCall(request, calls).begin(parse, VALUE_BOUNDS[request.head.bodyKind]);
 }
 
-/**
- * Returns whether a `/set` request is "plain": it has no condition, `ttl=keep` or `min`. Most are plain. A
- * connection may have several plain requests in flight, and they are committed in order.
- */
+/** Most sets are plain. A connection may have several of them in flight, and they commit in order. */
 function isPlainSet(head: RequestHead): boolean {
   return !head.isConditional && head.expiry !== 'keep' && head.parameters.min === undefined;
 }
@@ -41,8 +38,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
   if (head.bodyKind === 'form') call.warning = storedFormWarning(SET, body!);
-  // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
-  // into strings.
+  // A plain set goes to the log as bytes, without decoding its key and value.
   if (expiry !== 'keep' && isPlainSet(head)) {
     const ttlMs = expiry?.ttlMs;
     if (call.request.idempotencyKey === undefined) return plainSetOf(call, value, ttlMs, undefined);

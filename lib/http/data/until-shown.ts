@@ -14,21 +14,14 @@ export function isShown(node: ReadingNode, position: Position): boolean {
   return hot !== undefined && position.lsn <= hot.visibleLsn && hot.history.contains(position);
 }
 
-/**
- * Returns whether this node's data is recent enough for the request. The node must have reached the log
- * position `min`, if one is given. If `isSure` is set, it must also have every acknowledged write.
- */
+/** Returns whether the node has reached `min` and, if `isSure` is set, has every acknowledged write. */
 export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean {
   return (min === undefined || isShown(node, min)) && (!isSure || node.step.isSure);
 }
 
 /**
- * Waits until this node is up to date enough for the request:
- * - It must have reached the log position in the request's `min` parameter.
- * - For `read=step`, it must also have applied every acknowledged write.
- *
- * The request is dropped if the client disconnects during the wait. The request may be a write, which must
- * not take effect minutes after the client has given up.
+ * Waits until `isFresh` holds. The request is dropped if its client disconnects meanwhile, because a write must not
+ * take effect minutes after the client has given up.
  * @throws ClientGoneError if the client disconnects.
  * @throws ShiplogError from `Reads.waitFor`, `LeasedReadsApi.untilSure` or `RequestHead.checkAccess`.
  */
@@ -38,8 +31,7 @@ export async function untilShown(
   freshness: Freshness,
 ): Promise<void> {
   if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
-  // The data is about to be read, so note now whether this node may be missing acknowledged writes. If so,
-  // the response must warn of stale data, even if the node catches up before sending it.
+  // The read follows now. Its response must warn even if the node catches up before sending it.
   if (request.isRead) noteDoubt(request, node.step);
 }
 
@@ -89,13 +81,11 @@ async function waitUntilFresh(
 }
 
 /**
- * Waits until the key's last write has been applied on all nodes that serve up-to-date reads. Call this
- * before answering a read. Otherwise a client could read the new value here, and then the old one on another
- * node.
- * @param lsn the LSN of the key's last write, or undefined if the key is missing.
+ * Waits until all in-step nodes have applied the key's last write. Otherwise a client could read the new value
+ * here, and then the old one on another node.
+ * @param lsn the LSN of that write, or undefined if the key is missing.
  * @returns undefined if no wait is needed.
- * @throws ShiplogError `not-in-step` if the client demanded up-to-date data (`read=step`) and this node may
- * be missing acknowledged writes.
+ * @throws ShiplogError `not-in-step` for `read=step`, if this node may be missing acknowledged writes.
  */
 export function untilEverywhere(
   request: WaitingRequest,
@@ -138,9 +128,8 @@ export function replicatedPosition(
 }
 
 /**
- * If the client demanded up-to-date data (`read=step`), checks that this node still has every acknowledged
- * write. Call this after the data is read.
- * @throws ShiplogError `not-in-step` if the check fails.
+ * Call this after the data is read.
+ * @throws ShiplogError `not-in-step` for `read=step`, if this node may be missing acknowledged writes.
  */
 export function verifyStep(request: WaitingRequest, node: ReadingNode): void {
   if (!request.head.parameters.isSure) return;

@@ -1,8 +1,4 @@
-/**
- * Handles one HTTP write. It parses the request, and then executes the write on this node, forwards it to the
- * primary, or redirects the client there. Most writes are parsed and started synchronously, without a
- * promise.
- */
+/** Parses one write, and then executes, forwards or redirects it. Most writes start without a promise. */
 import { assert } from '../../base/errors.ts';
 import type {
   ForwardListener,
@@ -38,10 +34,8 @@ import { checkForwarded, redirectTo, routeAtOnce, routeOfWrite } from './write-r
 export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => ParsedWrite;
 
 /**
- * A parsed write, in one of two forms:
- * - A `/set` without a condition or an idempotency key is just its key and value, as bytes.
- * - Any other write is a function that executes it, which may involve hashing the HTTP request. A replica that
- *   only forwards the write never calls the function, and so saves that work.
+ * A `/set` without a condition or an idempotency key is just its bytes. Any other write is a function that executes
+ * it and may hash the request, which a forwarding replica saves.
  */
 export type ParsedWrite = PlainSet | ((writes: Writes) => void);
 
@@ -90,22 +84,17 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     const body = bounds && (request.body(bounds) as ByteRange);
     this.#parsed = parse(this, body);
     this.#dispatch(route, body);
-    // On the primary, let the connection start its next write before this write is answered, unless this one may
-    // be in the lock table. A replica must forward writes one at a time. Otherwise they could be reordered if
-    // its link to the primary breaks.
+    // The primary lets the connection's next write start, unless this one may be in the lock table. A replica
+    // forwards one at a time, because a broken link could reorder them.
     request.isQueued =
       route.kind === 'local' && call.mayQueue?.(head) === true && !this.#calls.node.writes.holdsWrites;
   }
 
-  /**
-   * Starts a write that has to wait first. It may wait for its body, for a new primary, or for this node to
-   * reach the log position that the client gave in `min`.
-   */
+  /** Starts a write that has to wait for its body, for a new primary or for `min`. */
   async #beginAsync(parse: ParseWrite, bounds: BodyBounds | undefined): Promise<void> {
     const { request } = this;
     const { node, clock } = this.#calls;
-    // Find out where the write goes before reading its body. If this node has to refuse or redirect the
-    // write, the client is spared the upload.
+    // Route the write before reading its body, so that a refusal or redirect spares the client the upload.
     const before = bounds && (await routeOfWrite(request, node));
     if (before?.kind === 'redirect') return this.#dispatch(before, undefined);
     const body = bounds && (await request.body(bounds));

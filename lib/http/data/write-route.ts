@@ -16,11 +16,7 @@ import { CLUSTER_HEADER } from './forwarded-write.ts';
 
 type RoutingNode = Pick<NodeApi, 'clusterId' | 'reads' | 'routing'>;
 
-/**
- * Decides without waiting where a write goes (execute here, forward or redirect). Returns undefined if the
- * decision needs a wait, or if the write must be refused. The caller then uses `routeOfWrite`, which waits or
- * throws the error.
- */
+/** Returns undefined if the decision needs a wait or is a refusal. The caller then uses `routeOfWrite`. */
 export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
   try {
     const route = node.routing.writeRoute();
@@ -33,8 +29,7 @@ export function routeAtOnce(node: RoutingNode): WriteRoute | undefined {
 }
 
 /**
- * Returns where a write goes (execute here, forward or redirect), and waits if the primary is changing. The
- * write is dropped if its client disconnects during the wait.
+ * Waits if the primary is changing, and drops the write if its client disconnects meanwhile.
  * @throws ClientGoneError, ShiplogError.
  */
 export async function routeOfWrite(
@@ -43,11 +38,8 @@ export async function routeOfWrite(
 ): Promise<WriteRoute> {
   const known = routeAtOnce(node);
   const route = known ?? (await node.routing.writeRoute());
-  // If the sender seems to have disconnected, drop the write unless both of these are true:
-  // - This node can execute the write without waiting.
-  // - The write comes directly from a client, not from a forwarding replica.
-  // A client may close only its sending side and still want the response. A replica that disconnects has
-  // given up on the write, and has reported that to its own client.
+  // A client may have closed only its sending side, so its write goes on if this node can execute it at once. A
+  // replica that disconnects has given up on the write, and has told its own client so.
   if (requester.isGone && (known?.kind !== 'local' || head.isForwarded)) {
     throw new ClientGoneError();
   }
@@ -55,14 +47,10 @@ export async function routeOfWrite(
   return route;
 }
 
-/**
- * Checks that this node may execute a forwarded write. A write that was not forwarded always passes.
- * @throws ShiplogError `other-cluster`, `not-primary`.
- */
+/** @throws ShiplogError `other-cluster` or `not-primary` if this node may not execute a forwarded write. */
 export function checkForwarded({ headers }: RequestHead, route: WriteRoute, node: RoutingNode): void {
   if (headers[FORWARDED_HEADER] === undefined) return;
-  // Refuse a write that was forwarded from another cluster. A primary that lost its disk may have founded a
-  // new cluster. The replicas of the old cluster may still forward writes to that primary.
+  // A primary that lost its disk may have founded a new cluster, to which the old replicas still forward.
   const clusterId = headers[CLUSTER_HEADER];
   if (clusterId !== undefined && clusterId !== node.clusterId) {
     throw new ShiplogError(

@@ -1,7 +1,4 @@
-/**
- * The outermost middleware. It catches every error and turns it into an error response (an RFC 9457 problem
- * document), so that each request gets exactly one response.
- */
+/** Turns every error into a problem document (RFC 9457), so that each request gets exactly one response. */
 import { formatPosition } from '../../protocol/position.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { ETAG_HEADER, POSITION_HEADER, positionAfterProblem } from '../answer/data-answer.ts';
@@ -27,8 +24,7 @@ export function answers(options: RouteOptions): HttpMiddleware {
         );
       }
       if (error instanceof ClientGoneError || ctx.res.headersSent) {
-        // The client has left, or part of the response is already sent. The only way to signal the error is
-        // to close the connection.
+        // Only closing the connection can still signal the error.
         ctx.respond = false;
         ctx.res.destroy();
         return;
@@ -54,8 +50,7 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   ctx.respond = true;
   ctx.status = problem.status;
   ctx.set(problem.headers);
-  // Remove any ETag that the route has set, because the response now carries an error and not the value. A
-  // 412 keeps its ETag, which tells the client the key's current version.
+  // An error is not the value, so it has no ETag. That of a 412 tells the client the key's current version.
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
   if (target !== undefined && isDataTarget(target)) {

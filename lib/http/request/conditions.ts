@@ -1,15 +1,9 @@
 /**
- * Formats ETags and evaluates conditional requests.
+ * Formats ETags and evaluates conditional requests. A key's ETag is the position of its last write, with a suffix
+ * if the value is sent as JSON.
  *
- * A key's ETag is the log position of its last write. If the value is sent as JSON, the ETag also has a
- * suffix.
- *
- * `If-Match` accepts an ETag in any of these forms, because they all name the same write:
- * - with or without the JSON suffix;
- * - marked as weak, or with a compression suffix such as `-gzip`. Proxies make these changes when they
- *   compress a response.
- *
- * An ETag in any other format never matches.
+ * `If-Match` accepts it with or without that suffix, and also as compressing proxies change it: weak, or with a
+ * suffix such as `-gzip`. No other form matches.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -22,10 +16,7 @@ export function formatETag(position: Position, format: ValueFormat): string {
   return `"${formatPosition(position)}${format === 'json' ? JSON_SUFFIX : ''}"`;
 }
 
-/**
- * Parses a write's `If-Match` and `If-None-Match` headers.
- * @throws ShiplogError `bad-request` if a header is not a list of ETags.
- */
+/** @throws ShiplogError `bad-request` if `If-Match` or `If-None-Match` is not a list of ETags. */
 export function writeConditionOf(headers: IncomingHttpHeaders): WriteCondition {
   const ifMatch = headers['if-match'];
   const ifNoneMatch = headers['if-none-match'];

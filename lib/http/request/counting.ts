@@ -9,10 +9,7 @@ export type Counting = Omit<Increment, 'kind' | 'key'>;
 /** The names of the query parameters that only an increment takes. */
 export const COUNTING_PARAMETERS = ['by', 'max', 'ttl', 'window'] as const;
 
-/**
- * Parses the query parameters of an increment: the amount, the maximum and the expiry.
- * @throws ShiplogError `bad-request`.
- */
+/** @throws ShiplogError `bad-request`. */
 export function countingOf(query: Query): Counting {
   const [by, max, ttl, window] = COUNTING_PARAMETERS.map((name) => query.get(name));
   return {

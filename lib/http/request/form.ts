@@ -12,17 +12,14 @@ import { ShiplogError } from '../../base/errors.ts';
 import { percentDecode } from './percent.ts';
 
 /**
- * Returns the value to store for a form body. If the body starts with `value=`, the result is the content of
- * that field. Any other body is returned unchanged.
- * @throws ShiplogError `bad-form` if the body ends with a line break, has a second field, or has an invalid
- * `%` escape. These checks apply only to a body that starts with `value=`.
+ * Returns the content of the field if the body starts with `value=`, and any other body unchanged.
+ * @throws ShiplogError `bad-form` if that field ends in a line break, precedes another, or has an invalid escape.
  */
 export function textInForm(body: Buffer): Buffer {
   if (body.toString('latin1', 0, FIELD.length) !== FIELD) return body;
   const field = body.subarray(FIELD.length);
-  // Refuse a body that starts with `value=` but ends with a newline. It is probably a raw file, and reading
-  // it as a form would change its content. Real forms rarely end in a newline, because both the shell's $(…)
-  // and `curl -d @FILE` strip it.
+  // This is probably a raw file, which decoding would change. A form rarely ends in a newline, because $(…) and
+  // `curl -d @FILE` strip it.
   if (LINE_ENDS.includes(field.at(-1))) {
     throw badForm(
       'the body begins with value= as a form does, ' +
@@ -52,10 +49,7 @@ export function textInForm(body: Buffer): Buffer {
 
 const FIELD = 'value=';
 const LINE_ENDS: readonly (number | undefined)[] = [0x0a, 0x0d];
-/**
- * Matches a character that URL encoding would have escaped, such as a space or a colon. A form value that
- * contains one was not URL-encoded, so it is stored without decoding.
- */
+/** An encoder would have escaped these characters, so a value that has one is stored without decoding. */
 const NOT_OF_ENCODERS = /[^\w.~*!'()%+-]/;
 
 function badForm(what: string): ShiplogError {

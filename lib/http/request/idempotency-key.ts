@@ -26,10 +26,7 @@ interface FingerprintedHead {
   readonly terms: string;
 }
 
-/**
- * Checks that the `Idempotency-Key` header, if there is one, has a valid length and characters.
- * @throws ShiplogError `bad-request`.
- */
+/** @throws ShiplogError `bad-request` if the idempotency key has an invalid length or character. */
 export function checkIdempotencyKey({
   idempotencyKey: key,
 }: {

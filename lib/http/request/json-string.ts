@@ -55,10 +55,7 @@ function noString(kind: string): ShiplogError {
 }
 
 const NON_STRING_LENGTH_MAX = 4 * KIB;
-/**
- * `diagnose` explains invalid JSON only in bodies up to this length, because it is much slower than
- * `JSON.parse`. Longer bodies get the error message of `JSON.parse`.
- */
+/** `diagnose` is much slower than `JSON.parse`, so a longer body gets the message of the latter. */
 const DIAGNOSED_LENGTH_MAX = MIB;
 const EXAMPLE = '"value"';
 const TYPOGRAPHIC_QUOTES = '“”„‟«»';

@@ -1,9 +1,6 @@
 /** Parses the `Content-Type` and `Accept` headers. */
 
-/**
- * Parses a Content-Type header into its lower-case `type/subtype` (`essence`) and its charset, if any. A
- * malformed header is not an error: the result just matches no known type.
- */
+/** `essence` is `type/subtype` in lower case. A malformed header is no error, but matches no known type. */
 export function parseMediaType(header: string): {
   readonly essence: string;
   readonly charset: string | undefined;

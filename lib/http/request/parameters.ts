@@ -29,7 +29,6 @@ export const WRITE_PARAMETERS = ['min', 'wait', 'ack', 'timeout'];
 export const MIN_HEADER = 'Shiplog-Min-Position';
 
 /**
- * Parses and validates a data request's parameters.
  * @param known the names of all parameters that the route accepts.
  * @throws ShiplogError `unknown-parameter`, `bad-request`.
  */

@@ -42,10 +42,7 @@ export function plainSetsIn(body: ByteRange): EncodedPuts | undefined {
 
 class Scanner {
   readonly #body: ByteRange;
-  /**
-   * The output buffer, which receives the parsed operations in the log's binary format. That format is
-   * shorter than the JSON, so a buffer as large as the request body is always enough.
-   */
+  /** The operations in the log's format. That is shorter than the JSON, so the body's size is enough. */
   readonly #payload: Buffer;
   #index: number;
   #length = 0;

@@ -1,7 +1,4 @@
-/**
- * Parses a request's query string. An invalid parameter causes a ShiplogError, whose message says what was
- * given and what was expected.
- */
+/** Parses a query string. An invalid parameter causes a ShiplogError. */
 import { parseDuration } from '../../base/duration.ts';
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';

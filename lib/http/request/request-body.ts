@@ -14,17 +14,11 @@ import { RequestChunks } from './request-chunks.ts';
 export interface RequestBodyOptions {
   readonly reservation: BodyReservation;
   readonly clock: Clock;
-  /**
-   * The client must send each portion of the body within this time, or the request times out. The size of a
-   * portion is Content-Length divided by `PERIODS_MAX`, but at least 1 KiB. The last portion may be smaller.
-   */
+  /** The time for each portion of the body: Content-Length divided by `PERIODS_MAX`, but at least 1 KiB, or the rest. */
   readonly idleMs: number;
 }
 
-/**
- * Limits the total time for a body with a Content-Length to about `PERIODS_MAX * idleMs`. Without this limit,
- * a very slow client could tie up the memory that is reserved for its body.
- */
+/** Limits a body with a Content-Length to about `PERIODS_MAX * idleMs`, so a slow client can't tie up its memory. */
 const PERIODS_MAX = 60;
 
 /** Returns whether the headers announce a chunked body or a length other than zero. */
@@ -96,9 +90,8 @@ async function collect(
         // Usually the whole body arrives in one chunk, which needs no copy.
         buffer = chunk;
       } else if (newSize > buffer.length) {
-        // Grow the buffer only as bytes arrive. If we allocated the announced length at once, a client could
-        // make us allocate a large buffer by sending a single byte. (The memory budget does count the
-        // announced length from the start.)
+        // The budget counts the announced length, but the buffer grows only as bytes arrive. Otherwise a single
+        // byte could cause a large allocation.
         const capacity = Math.min(announcedBytes ?? bytesMax, Math.max(newSize, 2 * buffer.length, 4 * KIB));
         if (!reservation.growTo(capacity)) throw outOfBudget();
         const grown = Buffer.allocUnsafeSlow(capacity);

@@ -35,10 +35,8 @@ export function requestIdsOf(key: string, namespace = ''): RequestIds {
   const bare = isQuoted ? (JSON.parse(key) as string) : key;
   const asSent = hashedIdOf(namespace + key);
   const aliasIds: string[] = [];
-  // Add the id of the key's other spelling: "abc" for abc, and abc for "abc".
-  //
-  // A key that itself stands in quotes has only one spelling. For example, the header "\"abc\"" cannot be
-  // shortened to "abc", because the header "abc" names a different key: abc.
+  // Add the other spelling: "abc" for abc, and abc for "abc". A key that itself stands in quotes has none: the
+  // header "\"abc\"" can't be shortened to "abc", which names the key abc.
   if (!isQuoted) aliasIds.push(hashedIdOf(namespace + JSON.stringify(key)));
   else if (!QUOTED_KEY.test(bare)) aliasIds.push(hashedIdOf(namespace + bare));
 

@@ -28,10 +28,7 @@ export interface RequestTarget {
   readonly authority: string | undefined;
 }
 
-/**
- * Splits the URL of a request line into route, key and query.
- * @throws ShiplogError `bad-request` if the target is neither a path nor an http URL.
- */
+/** @throws ShiplogError `bad-request` if the target is neither a path nor an http URL. */
 export function parseRequestTarget(target: string): RequestTarget {
   if (target.charCodeAt(0) === SLASH) return fromPath(target, undefined);
 
@@ -111,7 +108,6 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
 function routeOf(path: string): string {
   if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
   if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
-  // Replace a path that has unusual characters with `/%`, which matches no route and so gives a 404. This
-  // keeps such a path away from the legacy `url.parse`, which Koa would call on it.
+  // `/%` matches no route. It keeps unusual characters away from the legacy `url.parse`, which Koa would call.
   return /^[\w./~-]*$/.test(path) ? path : '/%';
 }

@@ -54,10 +54,7 @@ export function bodyKindOf(headers: IncomingHttpHeaders): BodyKind {
   return charset !== undefined || essence.startsWith('text/') || essence.endsWith('+json') ? 'text' : 'bytes';
 }
 
-/**
- * The size limit of a request body in each format. Each limit fits the largest value even if every byte is
- * escaped. An escaped byte takes up to six bytes in JSON (`\u0000`), and three in a form (`%00`).
- */
+/** Each limit fits the largest value with every byte escaped: six bytes in JSON, and three in a form. */
 export const VALUE_BOUNDS: Readonly<Record<BodyKind, BodyBounds>> = {
   bytes: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },
   text: { bytesMax: LIMITS.valueBytesMax, tooLarge: valueTooLarge },

@@ -23,19 +23,13 @@ export interface WatchParameters extends WatchRequest {
   readonly freshness: Freshness;
   /** True if the client accepts binary values as base64. Otherwise the first one ends the response. */
   readonly hasBase64: boolean;
-  /**
-   * The response ends after this many changes. It may hold more, because an atomic batch is never split.
-   * Infinity means no limit.
-   */
+  /** The response ends after this many changes, or more, because a batch is never split. It may be Infinity. */
   readonly limit: number;
   /** The response ends once no key has changed for this long. Infinity means no such timeout. */
   readonly quietMs: number;
 }
 
-/**
- * Parses and validates the query and headers of a `GET /watch` request.
- * @throws ShiplogError `unknown-parameter`, `bad-request`, `bad-key`.
- */
+/** @throws ShiplogError `unknown-parameter`, `bad-request`, `bad-key`. */
 export function watchParametersOf(query: string, headers: IncomingHttpHeaders): WatchParameters {
   const {
     prefix = [],

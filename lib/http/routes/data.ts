@@ -47,8 +47,7 @@ async function execute(call: DataCall, ctx: HttpContext, options: RouteOptions):
     if (answer.memory === undefined) show(ctx, answer);
     else await sendLarge(ctx, answer, new ResponseWriter(ctx.res, { clock, stallMs }));
   } finally {
-    // Release the memory reserved for the request body only now. The body's values stay in memory until
-    // the response is done.
+    // The body's values stay in memory until the response is done.
     reservation.release();
   }
 }
@@ -64,8 +63,7 @@ async function sendLarge(
   writer: ResponseWriter,
 ): Promise<void> {
   const { res } = ctx;
-  // The memory reserved for the response is normally released on `close`. If the client has already
-  // disconnected, that event will not come, so release it here.
+  // If the client has already disconnected, no `close` event will release the memory.
   if (res.destroyed) {
     memory!.release();
     throw new ClientGoneError();

@@ -29,10 +29,7 @@ interface ForwardedWritesOptions {
 export class ForwardedWrites {
   readonly options: ForwardedWritesOptions;
   #inFlightCount = 0;
-  /**
-   * The parsed method, URL and headers of the previous write. The next write usually has the same ones, so
-   * they need not be parsed and validated again.
-   */
+  /** The previous write's head. The next usually has the same, and need not be parsed again. */
   #last: { readonly headers: ReceivedWrite['headers']; readonly head: RequestHead } | undefined;
 
   constructor(options: ForwardedWritesOptions) {
@@ -106,10 +103,7 @@ export class ForwardedWrites {
   }
 }
 
-/**
- * Represents, on the primary, the sender of one write that a replica has forwarded. Request handlers use it
- * in place of a client connection.
- */
+/** Stands for the client connection of one forwarded write. */
 class Replica implements Requester {
   readonly address = null;
   readonly #writes: ForwardedWrites;
@@ -124,10 +118,7 @@ class Replica implements Requester {
     return !this.#sender.isAwaited;
   }
 
-  /**
-   * Ignores the disconnect listener, because a forwarded write has no disconnect event. Callers find out that
-   * the replica has given up by checking `isGone` after each wait.
-   */
+  /** A forwarded write has no disconnect event. Callers check `isGone` after each wait. */
   onGone(): () => void {
     return () => {};
   }
@@ -150,10 +141,7 @@ class Replica implements Requester {
   }
 }
 
-/**
- * Builds the response that goes back to the replica. The standard headers are omitted, because the replica
- * adds them.
- */
+/** Omits the standard headers, because the replica adds them. */
 function responseOf({ status, headers, body }: DataAnswer): ForwardedResponse {
   const own: Record<string, string> = {};
   for (const name in headers) {

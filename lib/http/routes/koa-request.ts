@@ -34,15 +34,11 @@ export function requestOf({
   return { head, requester, grant, isRead, isVerified: false, earlierDoubt: undefined };
 }
 
-/**
- * Converts a Koa request into a `WaitingRequest`, for a route that writes its own response. If this node's
- * data may be stale, that response automatically gets the warning header `Shiplog-Step`, even on an error.
- */
+/** For a route that writes its own response. That gets `Shiplog-Step` where needed, even on an error. */
 export function stampedRequestOf(ctx: HttpContext, node: Pick<NodeApi, 'step'>): WaitingRequest {
   const request = requestOf(ctx);
   const { res } = ctx;
-  // Add the header just before the response head is sent. node:http has no event for that, so wrap
-  // `writeHead`, which every response calls.
+  // node:http has no event just before the head is sent, but every response calls `writeHead`.
   const writeHead = res.writeHead.bind(res);
   res.writeHead = ((...given: Parameters<typeof writeHead>) => {
     const stamp = stepStamp(request, node.step);

@@ -57,8 +57,7 @@ export async function serveTransport(
   try {
     await send(ctx, response);
   } catch (error) {
-    // Part of the response has already been sent. Breaking the connection is the only way left to signal
-    // that the response is incomplete.
+    // Only breaking the connection can still signal that the response is incomplete.
     if (!signal.aborted) {
       logger.warn('an answer to a node broke off', {
         route: ctx.state.target.route,
@@ -131,8 +130,7 @@ async function send(ctx: HttpContext, response: TransportResponse): Promise<void
   res.flushHeaders();
   const outlet = new ChunkOutlet(res);
   const writer = new ResponseWriter(res);
-  // Close the connection as soon as the handler aborts. The loop below might not notice, because it may be
-  // stuck writing to a client that has stopped reading.
+  // The loop below might not notice an abort, because it may be stuck on a client that has stopped reading.
   response.abort?.addEventListener('abort', () => res.destroy(), { once: true });
   for await (const chunk of response.body) {
     if (!outlet.trySend(chunk) && !(await writer.write(chunk))) return;

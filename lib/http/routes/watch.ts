@@ -16,10 +16,7 @@ import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { WATCH_PARAMETERS, type WatchParameters, watchParametersOf } from '../request/watch-parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
-/**
- * A piece of a `/watch` response may always be sent if it is no larger than this. A larger piece must fit in
- * a memory budget that all `/watch` clients share.
- */
+/** A larger piece of a response must fit in the budget that all watches share. */
 const OWN_BYTES = 16 * KIB;
 
 export const WATCH: KoaRoute = {
@@ -64,10 +61,7 @@ class WatchAnswer {
   readonly #options: WatchAnswerOptions;
   readonly #writer: ResponseWriter;
   #changeCount = 0;
-  /**
-   * The time from which a long poll's `wait` timeout is measured. It is set when the response sends its first
-   * line, and is updated whenever the response sends a key change.
-   */
+  /** A long poll's `wait` counts from here: the first line, or the last change. */
   #activeMs: number | undefined;
   #isOver = false;
 
@@ -80,8 +74,7 @@ class WatchAnswer {
   async send(watch: Watch): Promise<void> {
     const { format, logger, heartbeatMs } = this.#options;
     try {
-      // Use `then`, so that no local variable holds the events. Each event references a whole batch of
-      // writes. A variable would keep those batches in memory during the wait for a slow client.
+      // `then` keeps the events out of a variable, which would hold their batches while a slow client reads.
       while (!this.#isOver) {
         await watch.next(Math.min(heartbeatMs, this.#quietLeftMs)).then((events) => this.#write(events));
       }
@@ -104,8 +97,7 @@ class WatchAnswer {
    */
   #write(events: readonly WatchEvent[]): Promise<unknown> | undefined {
     const { watchPieces } = this.#options;
-    // Check the memory budget before building the text. If thousands of clients watch one large value, this
-    // avoids building thousands of copies that the budget has no room for.
+    // Check before building the text, or thousands of watchers of one large value would each build a copy.
     const valueBytes = events.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
     if (valueBytes > OWN_BYTES && watchPieces.usedBytes + valueBytes > LIMITS.watchPiecesBytesMax) {
       throw overloaded();
