@@ -50,7 +50,8 @@ describe('a data directory that was copied', () => {
     node = await start(original, '--checkpoint-interval-ms', '600000');
     await fill(node, 2, KEYS / 2, KEYS / 2 + 500);
     // What follows the last checkpoint is beside the table: it does not belong to an older one.
-    await fetch(`${node.url}/keys?limit=1`);
+    // An export waits until SQLite has all writes.
+    await (await fetch(`${node.url}/export?prefix=none`)).text();
     expect(statSync(`${original}/gen-000001/store.sqlite-wal`).size).to.be.above(0);
     cp(original, copy);
     cp(`${room.path}/older.sqlite`, `${copy}/gen-000001/store.sqlite`);
