@@ -61,11 +61,11 @@ describe('followers that do not read', () => {
   });
 });
 
-/** Each round ends with a listing, which waits for SQLite. A backlog would leave pools of any size behind. */
+/** Each round ends with a count of the usage, which waits for SQLite. A backlog would leave pools of any size behind. */
 async function writeMuch(node: NodeProcess): Promise<void> {
   for (let round = 0; round < ROUNDS; round += 1) {
     await node.fill(WRITES_PER_ROUND, { prefix: 'k', value: (index) => `${index}${VALUE}` });
-    await node.request('GET', '/keys?limit=1');
+    await node.request('GET', '/usage?prefix=none');
   }
 }
 

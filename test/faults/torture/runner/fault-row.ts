@@ -28,7 +28,8 @@ export function faultRow({ fileSystem, ...row }: FaultRowOptions): FaultRow {
     run: async (context) => {
       const disks = fileSystem && (await makeDisks(context.workbench, fileSystem));
       const fault = row.fault({ ...context, ...(disks !== undefined && { disks }) });
-      return runCampaign(context, { ...fault, hasBulkKeys: row.runsBothWays === true }, disks);
+      // A spread would freeze the fault's getters.
+      return runCampaign(context, Object.assign(fault, { hasBulkKeys: row.runsBothWays === true }), disks);
     },
   };
 }
