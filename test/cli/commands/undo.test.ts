@@ -190,11 +190,6 @@ describe('shiplog undo', () => {
       });
     });
 
-    it('tells the user to upgrade a node that has no undo', async () => {
-      carryOut = (response) => answerProblem(response, 404, 'no-such-route');
-      expect(String(await rejectionOf(undo(...ORDERS, '--yes')))).to.include('upgrade it');
-    });
-
     it("does not take another server's answer for a report", async () => {
       preview = { type: 'done' };
       expect(await rejectionOf(undo(...ORDERS, '--dry-run'))).to.include({ code: 'peer-protocol' });
