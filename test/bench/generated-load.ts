@@ -53,7 +53,7 @@ export function protocolOf({
   const protocols = {
     http: () =>
       new HttpProtocol({ url, valueBytes, ttlS, accessToken, ...(replicas > 0 && { ack: replicas }) }),
-    etcd: () => etcdProtocol(valueBytes, ttlS),
+    etcd: () => etcdProtocol(valueBytes),
     webdis: () => webdisProtocol(valueBytes, ttlS),
     resp: () => new RespProtocol(valueBytes, replicas, ttlS),
     postgres: () => new PostgresProtocol(valueBytes),

@@ -6,13 +6,10 @@ const ETCD_CALLS = { get: 'range', set: 'put', del: 'deleterange' } as const;
 /** etcd takes keys in base64. This prefix and a key's digits are valid base64 as they stand. */
 const ETCD_PREFIX = 'YmVuY2g6';
 
-/** In etcd, a key gets its TTL from a lease. The fill grants this one. */
-export const ETCD_LEASE = 1;
-
-export function etcdProtocol(valueBytes: number, ttlS?: number): Protocol {
+export function etcdProtocol(valueBytes: number): Protocol {
   return {
     template(kind) {
-      const row = etcdRow(0, valueBytes, ttlS);
+      const row = etcdRow(0, valueBytes);
       const { key } = row;
       const body = JSON.stringify(kind === 'set' ? row : { key });
       const text = request(`POST /v3/kv/${ETCD_CALLS[kind]}`, body);
@@ -22,16 +19,8 @@ export function etcdProtocol(valueBytes: number, ttlS?: number): Protocol {
   };
 }
 
-export function etcdRow(
-  index: number,
-  valueBytes: number,
-  ttlS: number | undefined,
-): { readonly key: string; readonly value: string; readonly lease?: number } {
-  return {
-    key: keyAt(index).replace(KEY_PREFIX, ETCD_PREFIX),
-    value: btoa('v'.repeat(valueBytes)),
-    ...(ttlS !== undefined && { lease: ETCD_LEASE }),
-  };
+export function etcdRow(index: number, valueBytes: number): { readonly key: string; readonly value: string } {
+  return { key: keyAt(index).replace(KEY_PREFIX, ETCD_PREFIX), value: btoa('v'.repeat(valueBytes)) };
 }
 
 export function webdisProtocol(valueBytes: number, ttlS?: number): Protocol {

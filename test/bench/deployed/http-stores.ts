@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { freePort } from '../../support/free-port.ts';
 import { fillOrder } from '../fill-order.ts';
 import type { Rig } from '../rows/rig.ts';
-import { ETCD_LEASE, etcdRow } from './http-protocols.ts';
+import { etcdRow } from './http-protocols.ts';
 import type { Scheme } from './pair-folder.ts';
 import { type Pair, issueCertificate, untilPrints } from './pairs.ts';
 
@@ -40,7 +40,7 @@ export async function startEtcd(rig: Rig, scheme: Scheme): Promise<Pair> {
       pids,
       target: { url, protocol: 'etcd', caFile },
       // `fetch` does not trust the certificate.
-      ...(scheme === 'http' && { fill: (keys, valueBytes, ttlS) => fillEtcd(url, keys, valueBytes, ttlS) }),
+      ...(scheme === 'http' && { fill: (keys, valueBytes) => fillEtcd(url, keys, valueBytes) }),
     };
   }
   throw new Error('etcd changed its leader during the start');
@@ -65,17 +65,11 @@ export async function startWebdis(rig: Rig, peer: Pair, launcher: readonly strin
   return { ...peer, label: 'Webdis', pids: [...peer.pids, pid], target: { url, protocol: 'webdis' } };
 }
 
-async function fillEtcd(
-  url: string,
-  keys: number,
-  valueBytes: number,
-  ttlS: number | undefined,
-): Promise<void> {
-  if (ttlS !== undefined) await callEtcd(`${url}/v3/lease/grant`, { ID: ETCD_LEASE, TTL: ttlS });
+async function fillEtcd(url: string, keys: number, valueBytes: number): Promise<void> {
   const order = fillOrder(keys);
   for (let first = 0; first < keys; first += ETCD_TRANSACTION_PUTS_MAX) {
     const success = Array.from(order.subarray(first, first + ETCD_TRANSACTION_PUTS_MAX), (index) => ({
-      requestPut: etcdRow(index, valueBytes, ttlS),
+      requestPut: etcdRow(index, valueBytes),
     }));
     await callEtcd(`${url}/v3/kv/txn`, { success });
   }

@@ -42,7 +42,7 @@ async function run(rig: Rig): Promise<RowReport> {
   return {
     lines: [
       `[The stores](#the-stores) run one at a time, without TLS. Each is filled in random key order with ${whole(keys)} values of ${VALUE_BYTES} bytes, which fit in the page cache.`,
-      "Each write gives its key a TTL of a day. In PostgreSQL that is a column with an index, and all of etcd's keys share one lease.",
+      "Each write gives its key a TTL of a day. In PostgreSQL that is a column with an index. etcd's keys have none, because each would need a lease.",
       `Clients then read random keys for ${2 * seconds} s, and overwrite random keys for ${durationS} s.`,
       '',
       ...samplesTable(samples, storeLabel('peer')),
