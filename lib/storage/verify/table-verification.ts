@@ -13,17 +13,18 @@ import { crc32 } from 'node:zlib';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
 import { VALUE_FIELD } from '../sqlite/row-columns.ts';
+import { decodeOperations } from '../../protocol/operation-codec.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
 import { type KeyedRow, formatDeadline } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
-import { SegmentReader } from '../wal/segment-reader.ts';
+import { type FrameRecord, SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
 import { IS_COLLECTION } from './damaged-collections.ts';
 import type { FindingList } from './finding.ts';
-import { type LastWrite, LoggedWrites, hashOf } from './logged-writes.ts';
+import { type LastWrite, LoggedWrites, hashOf, isWrite } from './logged-writes.ts';
 
-/** A pass covers about this many operations. It needs about 300 MiB of memory if all their keys are distinct. */
-export const OPERATIONS_PER_PASS_MAX = 2_000_000;
+/** A pass covers about this many operations. It needs about 420 MiB of memory if all their keys are distinct. */
+export const OPERATIONS_PER_PASS_MAX = 12_000_000;
 
 export interface TableVerificationOptions {
   readonly disk: Disk;
@@ -72,22 +73,38 @@ export async function verifyTable(options: TableVerificationOptions): Promise<Ta
   const counts = { rowCount: 0, checkedCount: 0, olderCount: 0, deletedCount: 0 };
   for (let pass = 0; pass < passCount; pass += 1) {
     const isInPass = (key: string): boolean => passCount === 1 || crc32(key) % passCount === pass;
-    const lastWrites =
-      writes ??
-      (await readLastWrites(options, isInPass, (doneBytes, totalBytes) =>
-        options.onProgress?.(pass * totalBytes + doneBytes, passCount * totalBytes),
-      ));
+    const lastWrites = writes ?? new LoggedWrites({ ...options, isWanted: isInPass });
+    if (writes === undefined) {
+      await readFrames(options, (frame, doneBytes, totalBytes) => {
+        lastWrites.add(frame);
+        options.onProgress?.(pass * totalBytes + doneBytes, passCount * totalBytes);
+      });
+    }
     compareRows(options, isInPass, lastWrites, counts);
+    const { putCount, deleteCount } = lastWrites.countRest();
+    counts.deletedCount += deleteCount;
+    if (putCount > 0) await reportMissingRows(options, lastWrites);
   }
   return counts;
 }
 
-async function readLastWrites(
-  { disk, segments, appliedLsn, comparesValues }: TableVerificationOptions,
-  isInPass: (key: string) => boolean,
-  onProgress: (doneBytes: number, totalBytes: number) => void,
-): Promise<LoggedWrites> {
-  const lastWrites = new LoggedWrites({ appliedLsn, comparesValues, isWanted: isInPass });
+/** Reads the log again, because only the log has the keys of the writes that no row has taken. */
+function reportMissingRows(options: TableVerificationOptions, lastWrites: LoggedWrites): Promise<void> {
+  return readFrames(options, ({ header, payload }) => {
+    for (const { key } of decodeOperations(payload, header.operationCount).filter(isWrite)) {
+      const last = lastWrites.take(key);
+      if (last === undefined || last.isDelete) continue;
+      const message = `the log wrote it at LSN ${last.lsn}, but there is no such row`;
+      options.findings.add({ about: 'row', key, message });
+    }
+  });
+}
+
+/** Reads the frames that the table has applied. */
+async function readFrames(
+  { disk, segments, appliedLsn }: TableVerificationOptions,
+  onFrame: (frame: FrameRecord, doneBytes: number, totalBytes: number) => void,
+): Promise<void> {
   const totalBytes = segments.reduce((sum, segment) => sum + segment.sizeBytes, 0);
   let doneBytes = 0;
   for (const segment of segments) {
@@ -98,15 +115,13 @@ async function readLastWrites(
       for (let record = await reader.next(); record !== undefined; record = await reader.next()) {
         if (record.type === 'mark') continue;
         if (record.header.firstLsn > appliedLsn) break;
-        lastWrites.add(record);
-        onProgress(doneBytes + record.endOffset, totalBytes);
+        onFrame(record, doneBytes + record.endOffset, totalBytes);
       }
     } finally {
       await file.close();
     }
     doneBytes += segment.sizeBytes;
   }
-  return lastWrites;
 }
 
 function compareRows(
@@ -130,18 +145,6 @@ function compareRows(
     if (message !== undefined) findings.add({ about: 'row', key: row.key, message });
     else if (last === undefined) counts.olderCount += 1;
     else counts.checkedCount += 1;
-  }
-  // The keys that remain in `lastWrites` have no row in the table.
-  for (const [key, { lsn, isDelete }] of lastWrites.rest()) {
-    if (isDelete) {
-      counts.deletedCount += 1;
-    } else {
-      findings.add({
-        about: 'row',
-        key,
-        message: `the log wrote it at LSN ${lsn}, but there is no such row`,
-      });
-    }
   }
 }
 
