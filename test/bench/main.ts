@@ -12,7 +12,7 @@ import { ROWS, rowsNamed, runRow } from './rows/rows.ts';
 
 const USAGE = `Usage: npm run bench -- [options]
 
-Measures the figures of docs/reference/benchmarks.md, beside valkey-server or redis-server,
+Measures the figures of docs/reference/benchmarks*.md and test/bench/README.md, beside valkey-server or redis-server,
 and etcd, webdis and postgres if they are on the PATH. HTTP reads need wrk.
 
   --headline       all rows (the default)
@@ -96,7 +96,7 @@ async function measure({ rows, options, saves }: Plan): Promise<void> {
   mkdirSync(options.directory, { recursive: true });
   const { commit, description } = describeMachine(options.directory);
   const release = `Shiplog ${readVersion()}${hasUnreleasedChanges() ? ' with the unreleased changes' : ''} (commit ${commit})`;
-  // The page's first section must go on describing the sections that this run leaves alone.
+  // "Release and hardware" must go on describing the sections that this run leaves alone.
   const savesPart = saves && rows.length < ROWS.length;
   if (!savesPart) {
     publish('Release and hardware', [

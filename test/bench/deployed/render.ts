@@ -23,7 +23,7 @@ export function renderDeployed({
   return [
     `![Writes a second by the number of writers](${CHART_FILE})`,
     '',
-    `[The stores](#the-stores) run without TLS. Each holds ${whole(keys)} keys, all with the same value of ${VALUE_BYTES} bytes.`,
+    `[The stores](benchmark-method.md#the-stores) run without TLS. Each holds ${whole(keys)} keys, all with the same value of ${VALUE_BYTES} bytes.`,
     'In the rows "a tenth writes", 10 % of the requests are writes, and the others are reads.',
     '',
     ...samplesTable(samples, storeLabel('peer')),

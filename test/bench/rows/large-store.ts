@@ -41,7 +41,7 @@ async function run(rig: Rig): Promise<RowReport> {
   const listingsMs = figures.flatMap((each) => each.listingsMs);
   return {
     lines: [
-      `[The stores](#the-stores) run one at a time, without TLS. Each is filled in random key order with ${whole(keys)} values of ${VALUE_BYTES} bytes, which fit in the page cache.`,
+      `[The stores](benchmark-method.md#the-stores) run one at a time, without TLS. Each is filled in random key order with ${whole(keys)} values of ${VALUE_BYTES} bytes, which fit in the page cache.`,
       "Each write gives its key a TTL of a day. In PostgreSQL that is a column with an index. etcd's keys have none, because each would need a lease.",
       `Clients then read random keys for ${2 * seconds} s, and overwrite random keys for ${durationS} s.`,
       '',

@@ -1,4 +1,4 @@
-/** A row is one benchmark, and fills one section of docs/reference/benchmarks.md. */
+/** A row is one benchmark, and fills the section with its heading, on one of the pages in ../pages.ts. */
 import type { RoundOptions } from '../rounds.ts';
 import type { Rig } from './rig.ts';
 

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { spawnSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MIB } from '../../../lib/base/limits.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { requires, skipNaming } from '../../support/requires.ts';
 import { generateLoad } from '../generated-load.ts';
-import { BENCHMARKS_PAGE } from '../pages.ts';
+import { pageWith } from '../pages.ts';
 import { PEER } from '../peer.ts';
 import { cpuSeconds, memoryOf } from '../process-figures.ts';
 import { missingForDistantMachine } from '../web-pages/distant-machine.ts';
@@ -122,9 +122,8 @@ describe('npm run bench', () => {
     expectReport(renderRestore(run, options), [/500 keys/]);
   });
 
-  it('has a section of the page for each row', () => {
-    const page = readFileSync(BENCHMARKS_PAGE, 'utf8');
-    for (const { heading } of ROWS) expect(page).to.include(`## ${heading}\n`);
+  it('has one section for each row', () => {
+    for (const { heading } of ROWS) expect(() => pageWith(heading)).not.to.throw();
   });
 
   it('sustained loads: create one key for each write, or overwrite only the given keys', async () => {

@@ -1,4 +1,4 @@
-/** The README's table of speed repeats figures that `npm run bench` writes into docs/reference/benchmarks.md. */
+/** The README's table of speed repeats figures that `npm run bench` writes into docs/reference. */
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 
@@ -6,7 +6,9 @@ import { expect } from 'chai';
 type Row = Readonly<Record<string, string>>;
 
 const README = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
-const BENCHMARKS = readFileSync(new URL('../../../docs/reference/benchmarks.md', import.meta.url), 'utf8');
+const BENCHMARKS = ['benchmarks', 'benchmarks-redis']
+  .map((page) => readFileSync(new URL(`../../../docs/reference/${page}.md`, import.meta.url), 'utf8'))
+  .join('');
 
 const PAIR = 'A pair as it is deployed';
 const STORES = ['Shiplog', 'gateway', 'etcd', 'Webdis', 'Valkey', 'PostgreSQL'];
@@ -27,7 +29,7 @@ const SOURCES: Readonly<Record<string, (clients: string) => Rates>> = {
 };
 
 describe("the README's table of speed", () => {
-  it('has the figures of docs/reference/benchmarks.md, rounded to two significant digits', () => {
+  it('has the figures of the benchmarks, rounded to two significant digits', () => {
     const rows = firstTable(README, 'How fast it is');
     expect(Object.keys(rows[0]!).slice(2)).to.deep.equal(STORES);
     const shown = rows.map((row) => Object.values(row));
