@@ -22,10 +22,12 @@ import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
 import type { Row, RowReport } from './row.ts';
 
-interface Stores<Each> {
-  readonly shiplog: Each;
-  readonly peer: Each;
-  readonly postgres: Each | undefined;
+/** The stores on one kind of disk. */
+interface Stores {
+  readonly shiplog: JobStore;
+  readonly peer: JobStore;
+  readonly postgres: JobStore | undefined;
+  readonly primaryPid: number;
 }
 
 interface Sample {
@@ -52,20 +54,35 @@ const METHOD = [
 
 export const jobLibraries: Row = { name: 'jobs', heading: 'Job libraries', run };
 
+const HEAD = [
+  'library',
+  'senders',
+  'jobs/s',
+  PEER.name,
+  `× ${PEER.name}`,
+  'PostgreSQL',
+  '× PostgreSQL',
+  "primary's CPU time for a job",
+];
+
 async function run(rig: Rig): Promise<RowReport> {
-  const lines = [...METHOD, '', ...(await measureAll(rig))];
-  if (!isOnPath('gcc')) {
-    rig.options.onStep('leaving out the slower disk: gcc is not on the PATH');
-    return { lines };
+  const disks = [await startStores(rig)];
+  if (isOnPath('gcc')) disks.push(await startStores(rig, buildSlowSyncLauncher(rig.directory)));
+  else rig.options.onStep('leaving out the slower disk: gcc is not on the PATH');
+  const tables = disks.map((): string[][] => []);
+  for (const library of JOB_LIBRARIES) {
+    if (!isInstalled(library)) rig.options.onStep(`leaving out ${library.name}, which is not installed`);
+    else (await measure(rig, library, disks)).forEach((rows, disk) => tables[disk]!.push(...rows));
   }
-  await rig.stopAll();
-  const slowTable = await measureAll(rig, buildSlowSyncLauncher(rig.directory));
-  const slowMethod = `Each fsync takes ${SYNC_DELAY_MS} ms longer, [as on a network volume](#on-a-slower-disk).`;
-  return { lines: [...lines, '', '### Jobs on a slower disk', '', slowMethod, '', ...slowTable] };
+  const [fast, slow] = tables.map((rows) => table(HEAD, rows));
+  const slowMethod =
+    `Each fsync takes ${SYNC_DELAY_MS} ms longer, [as on a network volume](benchmarks.md#on-a-slower-disk). ` +
+    'These stores take turns with those above, so the two tables can be compared.';
+  const slowLines = slow === undefined ? [] : ['', '### Jobs on a slower disk', '', slowMethod, '', ...slow];
+  return { lines: [...METHOD, '', ...fast!, ...slowLines] };
 }
 
-/** Starts the stores, and returns the table of all libraries. */
-async function measureAll(rig: Rig, slowSyncLauncher?: readonly string[]): Promise<readonly string[]> {
+async function startStores(rig: Rig, slowSyncLauncher?: readonly string[]): Promise<Stores> {
   const pair = await startShiplogPair(rig, 'http', slowSyncLauncher);
   const peer = await startPeerPair(rig, slowSyncLauncher);
   const postgres = isOnPath('postgres') ? await startPostgresPair(rig, slowSyncLauncher) : undefined;
@@ -75,7 +92,8 @@ async function measureAll(rig: Rig, slowSyncLauncher?: readonly string[]): Promi
   const gateways = await Promise.all(Array.from({ length: MACHINE_COUNT }, () => startGateway(rig, pair)));
   const urlsOf = (scheme: string, { target }: Pair): string[] =>
     Array.from({ length: MACHINE_COUNT }, () => target.url.replace('http://', scheme));
-  const stores = {
+  return {
+    primaryPid: pair.pids[0]!,
     shiplog: {
       name: 'Shiplog',
       urls: gateways.map((gateway) => urlsOf('redis://', gateway)[0]!),
@@ -84,37 +102,22 @@ async function measureAll(rig: Rig, slowSyncLauncher?: readonly string[]): Promi
     peer: { name: PEER.name, urls: urlsOf('redis://', peer) },
     postgres: postgres && { name: 'PostgreSQL', urls: urlsOf('postgresql://postgres@', postgres) },
   };
-  const rows: string[][] = [];
-  for (const library of JOB_LIBRARIES) {
-    if (isInstalled(library)) rows.push(...(await measure(rig, library, stores, pair.pids[0]!)));
-    else rig.options.onStep(`leaving out ${library.name}, which is not installed`);
-  }
-  const head = [
-    'library',
-    'senders',
-    'jobs/s',
-    PEER.name,
-    `× ${PEER.name}`,
-    'PostgreSQL',
-    '× PostgreSQL',
-    "primary's CPU time for a job",
-  ];
-  return table(head, rows);
 }
 
-async function measure(
-  rig: Rig,
-  library: JobLibrary,
-  stores: Stores<JobStore>,
-  primaryPid: number,
-): Promise<string[][]> {
+/** Returns the library's rows for each disk. */
+async function measure(rig: Rig, library: JobLibrary, disks: readonly Stores[]): Promise<string[][][]> {
   const { seconds, warmUp } = rig.options;
-  const programs = [
-    stores.shiplog,
-    stores.peer,
-    ...(library.runsOnPostgres && stores.postgres ? [stores.postgres] : []),
-  ].map((each) => new JobPrograms(rig, library, each));
-  const takeSample = async (each: JobPrograms, senderCount: number): Promise<Sample> => {
+  const programsByDisk = disks.map(({ shiplog, peer, postgres }) =>
+    [shiplog, peer, ...(library.runsOnPostgres && postgres ? [postgres] : [])].map(
+      (store) => new JobPrograms(rig, library, store),
+    ),
+  );
+  const programs = programsByDisk.flat();
+  const takeSample = async (
+    each: JobPrograms,
+    senderCount: number,
+    { primaryPid }: Stores,
+  ): Promise<Sample> => {
     const [startMs, startCpuS] = [performance.now(), cpuSeconds(primaryPid)];
     const count = await each.run(seconds, senderCount);
     return {
@@ -125,21 +128,28 @@ async function measure(
   // The first job waits until all programs have started.
   for (const each of programs) await each.run(0, Math.max(...library.senderCounts));
   if (warmUp) {
-    await programs[0]!.run(WARM_UP_S, 1);
+    for (const [onShiplog] of programsByDisk) await onShiplog!.run(WARM_UP_S, 1);
     // A job costs more once each finished job displaces an old one, so the rounds begin only then.
     for (const each of programs) {
       while (each.sentCount < (library.keptJobCount ?? 0)) await each.run(1, 1);
     }
   }
-  const rows = [];
+  const rows = disks.map((): string[][] => []);
   for (const senderCount of library.senderCounts) {
     const rounds = await rig.rounds(async (_count, onStep) => {
       onStep(`${library.name}, ${MACHINE_COUNT * senderCount} senders`);
-      const samples = [];
-      for (const each of programs) samples.push(await takeSample(each, senderCount));
+      const samples = disks.map((): Sample[] => []);
+      for (const [disk, stores] of disks.entries()) {
+        for (const each of programsByDisk[disk]!) {
+          samples[disk]!.push(await takeSample(each, senderCount, stores));
+        }
+      }
       return samples;
     });
-    rows.push([library.name, String(MACHINE_COUNT * senderCount), ...cellsOf(rounds)]);
+    for (const [disk, ofDisk] of rows.entries()) {
+      const cells = cellsOf(rounds.map((round) => round[disk]!));
+      ofDisk.push([library.name, String(MACHINE_COUNT * senderCount), ...cells]);
+    }
   }
   await Promise.all(programs.map((each) => each.stop()));
   return rows;
