@@ -17,7 +17,10 @@ interface FinishOptions {
 
 const WHAT_IT_ENDS =
   "After finishing, you can't downgrade: a release without the new formats can't follow the cluster or " +
-  'open its data. Restore later archives only with a new release: 0.30 reports no error, but leaves large collections unreadable.';
+  'open its data.';
+/** The format `pages` waits only in a cluster that has run 0.30 or older. */
+const BEFORE_PAGES =
+  'Restore later archives only with a new release: 0.30 reports no error, but leaves large collections unreadable.';
 
 export function addUpgradeCommand(program: Command, context: CommandContext): void {
   const upgrade = program
@@ -86,5 +89,5 @@ function showOutcome({ terminal }: CommandContext, formats: readonly string[], i
   }
   const state = isDryRun ? 'can be finished' : 'is finished';
   terminal.success(`the upgrade ${state}; new formats: ${printable(formats.join(', '))}`);
-  terminal.note(WHAT_IT_ENDS);
+  terminal.note(formats.includes('pages') ? `${WHAT_IT_ENDS} ${BEFORE_PAGES}` : WHAT_IT_ENDS);
 }
