@@ -47,6 +47,7 @@ export function checkOut({ commit }: Release, directory: string): string {
     { maxBuffer: 1 << 28 },
   );
   execFileSync('tar', ['-x', '-C', directory], { input: archive });
+  // Earlier releases find their packages here, so `@koa/router` is a development dependency.
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
   bundleSources(directory, directory);
   return join(directory, 'bin/shiplog');
