@@ -8,7 +8,7 @@ import { AccessGuard } from '../http/access/access-guard.ts';
 import { CertificateGuard } from '../http/access/certificate-guard.ts';
 import { WriteGuard } from '../http/access/write-guard.ts';
 import { createApp } from '../http/app.ts';
-import { HttpListener, type ListenerOptions } from '../http/connection/listener.ts';
+import { HttpListener } from '../http/connection/listener.ts';
 import { OpenStreams } from '../http/connection/open-streams.ts';
 import { CallAccounting } from '../http/data/call-accounting.ts';
 import { DataCalls } from '../http/data/data-calls.ts';
@@ -115,34 +115,28 @@ export async function startServedNode({
   const extension = redisCalls(redis);
   const calls = new DataCalls({ node, extension, accounting, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
-  const ownHosts = ({ allowedHosts }: Config): readonly string[] => [
-    ...allowedHosts,
-    config.host,
-    new URL(advertiseUrl).host,
-  ];
-  const handlerFor = (changed: Config): ListenerOptions['handler'] =>
-    createApp({
-      node,
-      clock,
-      logger,
-      allowedHosts: ownHosts(changed),
-      access: () => access,
-      certificates,
-      requestBodies,
-      calls,
-      accounting,
-      streams,
-      addedRoutes: redisRoutes(redis, clock),
-      bodyIdleMs: changed.bodyIdleMs,
-    }).callback();
-  // The current request handler. `applyConfig` replaces it with a new one, which is cheap to build. Requests
-  // in flight keep the old one.
-  let handler = handlerFor(config);
-  let guard = new WriteGuard(ownHosts(config));
+  const guardOf = ({ allowedHosts }: Config): WriteGuard =>
+    new WriteGuard([...allowedHosts, config.host, new URL(advertiseUrl).host]);
+  let guard = guardOf(config);
+  let { bodyIdleMs } = config;
+  const app = createApp({
+    node,
+    clock,
+    logger,
+    guard: () => guard,
+    access: () => access,
+    certificates,
+    requestBodies,
+    calls,
+    accounting,
+    streams,
+    addedRoutes: redisRoutes(redis, clock),
+    bodyIdleMs: () => bodyIdleMs,
+  });
   const listener = new HttpListener({
     host: config.host,
     port,
-    handler: (request, response) => handler(request, response),
+    handler: app.callback(),
     streams,
     clock,
     logger,
@@ -188,8 +182,8 @@ export async function startServedNode({
       live = { ...live, ...liveOptions(changed) };
       node.reconfigure(live);
       slowCalls.thresholdMs = changed.slowCallMs;
-      handler = handlerFor(changed);
-      guard = new WriteGuard(ownHosts(changed));
+      guard = guardOf(changed);
+      bodyIdleMs = changed.bodyIdleMs;
     },
     applyTokens: (changed) => {
       access = new AccessGuard(changed, access);

@@ -15,7 +15,6 @@ import { BodyBudget } from '../base/body-budget.ts';
 import { messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { PacedClock } from '../env/time/paced-clock.ts';
-import { WriteGuard } from './access/write-guard.ts';
 import type { HttpState, KoaRoute, RouteOptions } from './http-context.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
@@ -58,16 +57,9 @@ export function koaRoutes(): readonly KoaRoute[] {
   ];
 }
 
-type OwnOptions = 'routes' | 'forwardedWrites' | 'watchPieces' | 'bodyIdleMs' | 'stallMs' | 'lingerMs';
+type OwnOptions = 'routes' | 'forwardedWrites' | 'watchPieces' | 'stallMs' | 'lingerMs';
 
 export interface AppOptions extends Omit<RouteOptions, OwnOptions> {
-  /**
-   * The node's own host names, as `name` or `name:port`: the advertised host, the listen host and any that
-   * the operator adds. Loopback names are always allowed.
-   */
-  readonly allowedHosts?: readonly string[];
-  /** A request is aborted if its body makes almost no progress for this long. */
-  readonly bodyIdleMs?: number;
   /**
    * A large response is aborted if the client reads nothing for this long.
    *
@@ -81,8 +73,6 @@ export interface AppOptions extends Omit<RouteOptions, OwnOptions> {
 }
 
 export function createApp({
-  allowedHosts = [],
-  bodyIdleMs = LIMITS.bodyIdleMs,
   answerIdleMs = LIMITS.answerIdleMs,
   lingerMs = LINGER_MS,
   addedRoutes = [],
@@ -94,7 +84,6 @@ export function createApp({
     forwardedWrites: new ForwardedWrites(shared),
     watchPieces: new BodyBudget(LIMITS.watchPiecesBytesMax),
     clock: new PacedClock(shared.clock),
-    bodyIdleMs,
     stallMs: answerIdleMs,
     lingerMs,
   };
@@ -102,7 +91,7 @@ export function createApp({
   const app = new Koa<HttpState>();
   app.use(metering(options));
   app.use(answers(options));
-  app.use(admission(options, new WriteGuard(allowedHosts)));
+  app.use(admission(options));
   app.use(tokenTracking(options));
   app.use(strayInputCheck(options));
   app.use(dispatch(options));

@@ -5,6 +5,7 @@ import type { Logger } from '../env/observe/logger.ts';
 import type { NodeApi } from '../node/node-api.ts';
 import type { AccessGuard } from './access/access-guard.ts';
 import type { CertificateGuard } from './access/certificate-guard.ts';
+import type { WriteGuard } from './access/write-guard.ts';
 import type { Grant } from './access/grant.ts';
 import type { Lingering } from './connection/lingering-close.ts';
 import type { OpenStreams } from './connection/open-streams.ts';
@@ -54,6 +55,8 @@ export interface RouteOptions extends Lingering {
   readonly stallMs: number;
   /** Returns the current guard that checks access tokens. The guard is replaced when the tokens change. */
   readonly access: () => AccessGuard;
+  /** Returns the current guard that checks the host and origin of a write. A reload replaces it. */
+  readonly guard: () => WriteGuard;
   /** Checks client certificates. Undefined if clients are not asked for certificates. */
   readonly certificates: CertificateGuard | undefined;
   /** Executes data requests such as `/get` and `/set`. Connections that bypass Koa use the same instance. */
@@ -63,5 +66,6 @@ export interface RouteOptions extends Lingering {
   readonly requestBodies: BodyBudget;
   /** The memory for large pieces of `/watch` responses. */
   readonly watchPieces: BodyBudget;
-  readonly bodyIdleMs: number;
+  /** Returns how long a request's body may make almost no progress. A reload can change that. */
+  readonly bodyIdleMs: () => number;
 }

@@ -27,7 +27,11 @@ import { redisCalls, redisRoutes } from '../../lib/redis/routes/redis-routes.ts'
 
 export interface TestServerOptions {
   readonly clock?: Clock;
-  readonly app?: Partial<AppOptions> & { readonly largeAnswers?: BodyBudget };
+  readonly app?: Partial<Omit<AppOptions, 'bodyIdleMs'>> & {
+    readonly largeAnswers?: BodyBudget;
+    readonly allowedHosts?: readonly string[];
+    readonly bodyIdleMs?: number;
+  };
   readonly limits?: Partial<ListenerLimits>;
   /** Default: with the fast path, as it is served. */
   readonly isFast?: boolean;
@@ -102,6 +106,7 @@ export class TestServer {
       requestBodies,
       ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }),
     });
+    const guard = new WriteGuard(app.allowedHosts ?? []);
     const handler = createApp({
       addedRoutes: redis ? redisRoutes(redis, clock) : [],
       node,
@@ -112,10 +117,11 @@ export class TestServer {
       access: () => access.guard,
       calls,
       accounting,
+      guard: () => guard,
       ...app,
+      bodyIdleMs: () => app.bodyIdleMs ?? LIMITS.bodyIdleMs,
       requestBodies,
     }).callback();
-    const guard = new WriteGuard(app.allowedHosts ?? []);
     const fast = isFast ? { fast: { calls, guard: () => guard, access: () => access.guard } } : {};
     const listener = new HttpListener({
       host: '127.0.0.1',

@@ -60,6 +60,31 @@ describe('a node process', () => {
     expect(node.stderr).to.include('"because":"SIGQUIT"');
   });
 
+  it('keeps its list of gateways when it applies a changed configuration', async () => {
+    const config = join(cluster.directory, 'node.json');
+    await writeFile(config, '{}');
+    const node = await cluster.start('primary', { config });
+    const report = JSON.stringify({
+      id: 'a'.repeat(32),
+      name: 'web-1',
+      prefix: 'redis/',
+      connections: 0,
+      windowMs: 0,
+      commands: 0,
+      keyspace: { hits: 0, misses: 0 },
+      nearCache: null,
+    });
+    expect((await node.request('POST', '/gateways', { body: report })).status).to.equal(200);
+    const importAsShop = () =>
+      node.request('POST', '/import', { headers: { host: 'shop.example' }, body: '' });
+    expect((await importAsShop()).body).to.include('foreign-host');
+
+    await writeFile(config, '{"allowedHosts": ["shop.example"]}');
+    node.signal('SIGHUP');
+    await eventually(async () => (await importAsShop()).status === 200);
+    expect((await node.request('GET', '/gateways')).body).to.include('web-1');
+  });
+
   it('stops cleanly within its time with a client that never reads', async () => {
     const node = await cluster.start('primary');
     await node.fill(200, { value: () => 'v'.repeat(30_000) });

@@ -1,8 +1,8 @@
 /**
  * Keeps new kinds of write away from older nodes during a rolling upgrade. An older node would silently skip
  * a write that it cannot decode, and its table would diverge. There are two rules:
- * - A new kind of write is refused until every node that reads the log can decode it. Nobody asks for the
- *   levels up to 5, which every release has that may run beside this one.
+ * - A new kind of write is refused until every node that reads the log can decode it. Writes up to level 5
+ *   skip this check, because all releases that may run beside this one decode them.
  * - Once the log contains such a write, followers that cannot decode it are refused.
  */
 import { ShiplogError } from '../../base/errors.ts';

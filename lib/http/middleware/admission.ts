@@ -6,12 +6,8 @@ import type { HttpMiddleware, RouteOptions } from '../http-context.ts';
 import { CONSOLE_ROUTE, type RequestTarget, parseRequestTarget } from '../request/request-target.ts';
 import { decodeKey } from '../request/key.ts';
 import { type KeysInUrl, refuseLimited } from '../access/prefix-rules.ts';
-import type { WriteGuard } from '../access/write-guard.ts';
 
-export function admission(
-  { routes, access, certificates }: RouteOptions,
-  writes: WriteGuard,
-): HttpMiddleware {
+export function admission({ routes, access, guard, certificates }: RouteOptions): HttpMiddleware {
   return (ctx, next) => {
     const { req } = ctx;
     let target: RequestTarget;
@@ -39,7 +35,7 @@ export function admission(
     ctx.state.access = access;
     const grant = access().admit(req, needed);
     ctx.state.grant = grant;
-    if (req.method !== 'GET' && req.method !== 'HEAD') writes.check(req.headers, target.authority);
+    if (req.method !== 'GET' && req.method !== 'HEAD') guard().check(req.headers, target.authority);
     if (grant.isLimited) (route?.prefixRule ?? refuseLimited)(grant, keysIn(target));
     return next();
   };

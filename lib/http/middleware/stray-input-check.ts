@@ -39,7 +39,7 @@ async function beginningOfBody(
 ): Promise<string> {
   if (!announcesBody(req)) return '';
   if (req.headers.expect !== undefined && req.httpVersionMinor === 1) res.writeContinue();
-  const chunks = new RequestChunks(req, { clock, idleMs: bodyIdleMs });
+  const chunks = new RequestChunks(req, { clock, idleMs: bodyIdleMs() });
   let bytes = '';
   try {
     while (bytes.length < SEARCHED_BYTES) {

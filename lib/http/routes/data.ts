@@ -27,7 +27,7 @@ async function execute(call: DataCall, ctx: HttpContext, options: RouteOptions):
         body = await readRequestBody(ctx.req, ctx.res, {
           reservation,
           clock,
-          idleMs: bodyIdleMs,
+          idleMs: bodyIdleMs(),
           ...bounds,
         });
         return rangeOf(body);

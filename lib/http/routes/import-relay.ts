@@ -13,7 +13,7 @@ export async function relayImport(
   options: RouteOptions,
 ): Promise<void> {
   // The primary should be the first to time out a slow client, because it knows exactly what it has written.
-  const body = new RequestChunks(ctx.req, { clock: options.clock, idleMs: 2 * options.bodyIdleMs });
+  const body = new RequestChunks(ctx.req, { clock: options.clock, idleMs: 2 * options.bodyIdleMs() });
   let sentLines = 0;
 
   async function* chunks(): AsyncGenerator<Uint8Array> {

@@ -79,8 +79,8 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   if (announcesBody(ctx.req)) logger.info('an import begins', caller);
   const signal = streams.open(ctx.res);
   if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
-  const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs });
-  const body = new RequestChunks(ctx.req, { clock, idleMs: bodyIdleMs });
+  const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs() });
+  const body = new RequestChunks(ctx.req, { clock, idleMs: bodyIdleMs() });
   const run = node.imports.begin({
     id,
     durability,

@@ -57,7 +57,7 @@ export async function readJsonBody(
 ): Promise<unknown> {
   const reservation = calls.budgetOf({ bodies: 'of reads' }).open();
   try {
-    const body = await readRequestBody(req, res, { reservation, clock, idleMs: bodyIdleMs, ...bounds });
+    const body = await readRequestBody(req, res, { reservation, clock, idleMs: bodyIdleMs(), ...bounds });
     return parseJsonObject(body, 'the body', shape);
   } finally {
     reservation.release();

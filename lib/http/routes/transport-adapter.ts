@@ -97,7 +97,7 @@ async function bodyOf(
       bytesMax: LIMITS.controlPayloadBytesMax,
       tooLarge: documentTooLarge,
       clock,
-      idleMs: bodyIdleMs,
+      idleMs: bodyIdleMs(),
     });
   }
   if (req.headers.expect !== undefined) res.writeContinue();
