@@ -72,10 +72,7 @@ export interface ForwardedWriteSender {
    * write.
    */
   readonly isAwaited: boolean;
-  /**
-   * Tells the replica that its forwarded put is durable on the primary at `position`.
-   * @param response builds a full HTTP response, for older replicas that cannot decode a bare position.
-   */
+  /** Tells the replica that its forwarded put is durable on the primary at `position`. */
   onPut(position: Position): void;
   onAnswer(response: ForwardedResponse): void;
 }

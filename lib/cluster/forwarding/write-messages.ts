@@ -15,7 +15,7 @@
  *   how many milliseconds the replica waits for the answer.
  * - `answer`: the response to write `number`.
  * - `puts`: a short answer to `count` successful puts, starting with write `number`. They are durable at
- *   consecutive LSNs, starting at `position`. Only replicas that ask for this kind get it.
+ *   consecutive LSNs, starting at `position`.
  * - `alive`: a keep-alive. From the primary, `number` is the last write that it has read.
  * - `end`: the primary has read up to write `number`, and will read no more.
  */
