@@ -1,4 +1,6 @@
 import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { type LocalGateway, startLocalGateway } from '../../redis/local-gateway.ts';
@@ -80,6 +82,42 @@ describe('shiplog import redis://… --follow', () => {
     await endExact(following);
     await shiplog([.../To take it back: shiplog (.*)/.exec(following.stderr)![1]!.split(' '), '--yes']);
     expect(await storedKeys()).to.deep.equal([]);
+  });
+
+  it('stops at a quota, and prints an undo that covers its unfinished upload', async () => {
+    const [admin, shop] = ['a'.repeat(43), 'b'.repeat(43)];
+    const tokenFile = async (name: string, text: string): Promise<string> => {
+      await writeFile(join(cluster.directory, name), `${text}\n`, { mode: 0o600 });
+      return join(cluster.directory, name);
+    };
+    const tokens = `admin ${admin}\nclient-write name=shop prefix=shop/ quota=10KiB ${shop}`;
+    const { url } = await cluster.start('limited', { 'token-file': await tokenFile('tokens', tokens) });
+    const asAdmin = ['--url', url, '--token-file', await tokenFile('admin', admin)];
+    const asShop = ['--url', url, '--token-file', await tokenFile('shop', shop)];
+    // The node commits the first lines before the last one has arrived.
+    const large = 'x'.repeat(1_000_000);
+    await shiplog(['set', 'shop/deleted', 'old', ...asAdmin]);
+    await shiplog(['import', '-', ...asAdmin], {
+      stdin: JSON.stringify({ key: 'shop/large', value: large }),
+    });
+    await eventually(async () => {
+      const status = await fetch(`${url}/status`, { headers: { authorization: `Bearer ${shop}` } });
+      const { quotas } = (await status.json()) as { quotas: readonly { usedBytes: number }[] };
+      return quotas[0]!.usedBytes > large.length;
+    });
+    await call('MSET', 'large', large, 'refused', large);
+
+    const flags = ['--follow', '--replace', '--add-prefix', 'shop/', ...asShop];
+    const { code, stderr } = await shiplog(['import', redis.url, ...flags]);
+    expect(code, stderr).to.equal(1);
+    expect(stderr).to.include('have the quota raised');
+    expect((await shiplog(['keys', 'shop/', ...asAdmin])).stdout).to.equal('shop/large\n');
+    await shiplog([
+      .../To take it back: shiplog (.*) --url/.exec(stderr)![1]!.split(' '),
+      '--yes',
+      ...asAdmin,
+    ]);
+    expect((await shiplog(['keys', 'shop/', ...asAdmin])).stdout).to.equal('shop/deleted\nshop/large\n');
   });
 
   for (const [command, reason] of [

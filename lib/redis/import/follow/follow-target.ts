@@ -47,6 +47,8 @@ export class FollowTarget {
   #start:
     | { readonly position: string | undefined; readonly nodeId: string; readonly evictions: number }
     | undefined;
+  /** The end of the latest upload. After a failed one, the cluster may not have confirmed it. */
+  #end: Position | undefined;
   #hasUploaded = false;
   #mayHaveEvicted = false;
 
@@ -65,8 +67,7 @@ export class FollowTarget {
   }
 
   get position(): string | undefined {
-    const [latest] = this.#latestFirst();
-    return latest === undefined ? this.positionBefore : formatPosition(latest);
+    return this.#end === undefined ? this.positionBefore : formatPosition(this.#end);
   }
 
   /** True if a bound of `--evict` has removed keys of the selection, or is about to, as far as `check` has seen. */
@@ -99,8 +100,12 @@ export class FollowTarget {
       const { account, error } = await upload.run();
       this.#hasUploaded ||=
         account.lines > 0 || !account.isExact || account.uncertainThroughLine !== undefined;
+      const position = parsePosition(account.position ?? '');
+      if (position !== undefined && (this.#end === undefined || isLater(position, this.#end))) {
+        this.#end = position;
+      }
       if (error !== undefined) throw error;
-      this.#notePosition(parsePosition(account.position ?? ''));
+      this.#notePosition(position);
     });
   }
 
