@@ -12,8 +12,10 @@ export class Wire implements Disposable {
   readonly closed: Promise<string>;
   #input = '';
 
-  constructor(port: number) {
-    this.socket = connect({ host: '127.0.0.1', port, noDelay: true }).setEncoding('latin1');
+  /** @param address is a port on the loopback, or the path of a Unix socket. */
+  constructor(address: number | string) {
+    const target = typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address };
+    this.socket = connect({ ...target, noDelay: true }).setEncoding('latin1');
     this.socket.on('data', (text: string) => (this.#input += text)).on('error', () => {});
     this.closed = new Promise((resolve) => void this.socket.on('close', () => resolve(this.#input)));
   }

@@ -1,0 +1,260 @@
+/**
+ * A pair as `shiplog init` sets it up, with TLS, tokens, a bucket and a gateway, goes through an upgrade by its
+ * install scripts. Each test goes on from the one before.
+ */
+import { appendFileSync, createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
+import packageJson from '../../../package.json' with { type: 'json' };
+import { rejectionOf } from '../../env/rejection.ts';
+import { eventually } from '../../integration/init/eventually.ts';
+import { BUCKET_ORIGIN, startBucket } from '../../integration/init/site-bucket.ts';
+import { SITE_REQUIREMENTS, Site } from '../../integration/init/site.ts';
+import { checkOut, isInHistory } from '../../support/previous-version.ts';
+import { bundleArchive } from '../../support/release-bundle.ts';
+import { requires, skipNaming } from '../../support/requires.ts';
+import { ServerProcess } from '../../support/server-process.ts';
+import {
+  SESSION_COUNT,
+  SESSION_PREFIX,
+  SessionApplication,
+  Sessions,
+  importLines,
+} from './million-sessions.ts';
+
+/** The last release that can't encrypt the archive. */
+const OLD = { version: '1.1.0', commit: '9de5484' };
+const NODES = [
+  { name: 'node1', address: '10.0.0.1' },
+  { name: 'node2', address: '10.0.0.2' },
+] as const;
+const GATEWAY_HOST = '10.0.0.11';
+const GATEWAY_SOCKET = '/run/shiplog-redis/redis.sock';
+const CHECKOUT = '/opt/checkout';
+const BUCKET = `s3://backups/shop?endpoint=${BUCKET_ORIGIN}`;
+const ARCHIVE = `s3://backups/shop/archive?endpoint=${BUCKET_ORIGIN}`;
+/** The nodes keep so little log that the undo needs the archive. */
+const SHORT_LOG = { segmentBytes: '1MiB', retentionBytesMin: '1MiB', retentionMsMin: '1s' };
+const SESSIONS_PER_WRITE = 50_000;
+const INVOICE_COUNT = 1_000;
+const CALLS_PER_STEP = 200;
+const LONG_WAIT = { withinMs: 300_000, intervalMs: 1_000 };
+
+type Node = (typeof NODES)[number];
+
+describe(`an installed pair of ${OLD.version} with a million sessions, under load`, function () {
+  this.bail(true).timeout(15 * 60_000);
+  const sessions = new Sessions();
+  let site: Site;
+  let application: SessionApplication;
+  /** The old release has deleted the invoices right after this position, and no session has changed before it. */
+  let beforeMistake: string;
+
+  before(async function () {
+    requires(this, ...SITE_REQUIREMENTS, 'minio');
+    if (!isInHistory(OLD)) skipNaming(this, `needs commit ${OLD.commit}, which a shallow clone lacks`);
+    site = await Site.open();
+    await installOldRelease();
+    await importSessions();
+    await site.type(
+      `seq ${INVOICE_COUNT} | sed 's|.*|{"key":"invoice/&","value":"paid"}|' | old/bin/shiplog import`,
+    );
+    beforeMistake = (await primaryStatus()).positions.visible;
+    await site.type('old/bin/shiplog keys invoice/ --delete --yes');
+    application = new SessionApplication(site.pathOn(GATEWAY_HOST, GATEWAY_SOCKET), sessions);
+  });
+  afterEach(function () {
+    if (this.currentTest?.isFailed()) console.log(site.journals());
+  });
+  after(async () => {
+    await Promise.allSettled([application?.stop()]);
+    await site?.close();
+  });
+
+  it('upgrades the replica, the primary and then the gateway', async () => {
+    await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
+    await installOnNodes(await inOrder('replica', 'primary'));
+    await installGateway();
+    await expectVersion(packageJson.version);
+  });
+
+  it('goes back', async () => {
+    await site.type('bin/shiplog init upgrade old.tar.gz');
+    await installGateway('--use-package');
+    await installOnNodes(NODES, '--use-package');
+    await expectVersion(OLD.version);
+  });
+
+  it('upgrades the gateway, the primary and then the replica', async () => {
+    await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
+    await installGateway();
+    await installOnNodes(await inOrder('primary', 'replica'));
+    await expectVersion(packageJson.version);
+  });
+
+  it('encrypts the archive with all its history', async () => {
+    await typeAndInstall('bin/shiplog init add-archive-key');
+    await eventually(async () => {
+      const oldKeys = (await primaryStatus()).archive?.encryption?.oldKeys;
+      return oldKeys?.every(({ isNeeded }) => !isNeeded) === true;
+    }, LONG_WAIT);
+    await typeAndInstall('bin/shiplog init retire-archive-keys');
+    await eventually(async () => (await primaryStatus()).archive?.encryption?.oldKeys.length === 0);
+    expect((await primaryStatus()).archive).to.include({ gapCount: 0, error: null });
+  });
+
+  it('can no longer go back, and stays on this release', async () => {
+    await site.type('bin/shiplog init upgrade old.tar.gz');
+    const { message } = await rejectionOf(installOnNodes(await inOrder('replica'), '--use-package'));
+    expect(message).to.include('archiveKeyFile is not a known option');
+    await untilAllWorks();
+    await expectVersion(packageJson.version);
+  });
+
+  it('undoes a mistake from before the upgrade', async () => {
+    const lastLsn = Number(beforeMistake.split('-')[1]);
+    await eventually(
+      async () => (await statuses()).every(({ log }) => log.firstLsn > lastLsn + 1),
+      LONG_WAIT,
+    );
+    await site.type(`bin/shiplog undo --prefix invoice/ --to ${beforeMistake} --yes`);
+    await expectAllInvoices();
+  });
+
+  it('has lost no write', async () => {
+    await application.stop();
+    await untilReadyToFailOver();
+    for (const node of NODES) await expectAllSessions(sessions, urlOf(node));
+  });
+
+  it('restores a moment before the upgrade', async () => {
+    const restore = `bin/shiplog restore --from '${ARCHIVE}' --at ${beforeMistake} restored`;
+    expect(await site.type(`${restore} || echo $?`)).to.equal('10\n');
+    await site.type(`${restore} --archive-key-file shiplog-cluster/shared/archive-keys`);
+    const url = 'http://127.0.0.1:4455';
+    const serve = [join(site.home, 'bin/shiplog'), 'serve', '--data-dir', join(site.home, 'restored')];
+    await ServerProcess.start({
+      command: [...site.workstation.launcher, ...serve],
+      onSpawn: (child) => site.workbench.addProcess(child),
+      isReady: () => site.type(`curl -fsS ${url}/primary`).then(() => true),
+    });
+    await expectAllInvoices(`--url ${url}`);
+    await expectAllSessions(new Sessions(), url);
+  });
+
+  async function installOldRelease(): Promise<void> {
+    const addresses = NODES.map(({ address }) => address);
+    const boots = [...addresses, GATEWAY_HOST].map((address) => site.boot(address, { checkoutAt: CHECKOUT }));
+    await Promise.all([startBucket(site), ...boots]);
+    site.variables['AWS_SHARED_CREDENTIALS_FILE'] = join(site.home, 'aws-credentials');
+    checkOut(OLD, join(site.home, 'old'));
+    // A site has no registry, so the old release finds its packages in this checkout.
+    const top = `shiplog-${OLD.version}-linux-${process.arch}`;
+    await site.type(`set -e
+      cp -r old ${top} && ln -sfn ${CHECKOUT}/node_modules ${top}/node_modules && tar -czf old.tar.gz ${top}
+      old/bin/shiplog init ${addresses.join(' ')} --package old.tar.gz --bucket '${BUCKET}'`);
+
+    const folder = join(site.home, 'shiplog-cluster');
+    for (const { name } of NODES) {
+      const file = join(folder, name, `${name}.json`);
+      writeFileSync(
+        file,
+        JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...SHORT_LOG }, null, 2),
+      );
+    }
+    Object.assign(site.variables, {
+      SHIPLOG_URL: NODES.map(urlOf).join(),
+      SHIPLOG_TOKEN_FILE: join(folder, 'admin.token'),
+      SHIPLOG_CA_FILE: join(folder, 'ca.pem'),
+    });
+    await Promise.all(NODES.map(({ address, name }) => runScript(address, name, 'install.sh')));
+    await untilReadyToFailOver();
+    const dropIns = site.pathOn(GATEWAY_HOST, '/etc/systemd/system/shiplog-redis.service.d');
+    mkdirSync(dropIns, { recursive: true });
+    writeFileSync(
+      join(dropIns, 'socket.conf'),
+      `[Service]\nEnvironment="GATEWAY_FLAGS=--socket ${GATEWAY_SOCKET}"\n`,
+    );
+    await runScript(GATEWAY_HOST, 'client', 'install-gateway.sh');
+  }
+
+  async function importSessions(): Promise<void> {
+    for (let first = 0; first < SESSION_COUNT; first += SESSIONS_PER_WRITE) {
+      appendFileSync(join(site.home, 'sessions.ndjson'), importLines(first, SESSIONS_PER_WRITE));
+    }
+    await site.type('old/bin/shiplog import sessions.ndjson');
+    await untilReadyToFailOver();
+  }
+
+  async function installOnNodes(nodes: readonly Node[], flags = ''): Promise<void> {
+    for (const { address, name } of nodes) {
+      await runScript(address, name, `install.sh ${flags}`);
+      await untilAllWorks();
+    }
+  }
+
+  async function installGateway(flags = ''): Promise<void> {
+    await application.during(() => runScript(GATEWAY_HOST, 'client', `install-gateway.sh ${flags}`));
+    await untilAllWorks();
+  }
+
+  async function runScript(address: string, folder: string, script: string): Promise<void> {
+    await site.type(`scp -r shiplog-cluster/${folder} root@${address}:`);
+    await site.type(`ssh root@${address} sh ${folder}/${script}`);
+  }
+
+  /** Types an `init` command, and then the scp and ssh commands that it prints. */
+  async function typeAndInstall(command: string): Promise<void> {
+    const printed = (await site.type(command)).split('\n').filter((line) => /^(scp|ssh) /.test(line));
+    await site.type(['set -e', ...printed].join('\n'));
+    await untilAllWorks();
+  }
+
+  async function untilAllWorks(): Promise<void> {
+    await untilReadyToFailOver();
+    const goal = application.progress + CALLS_PER_STEP;
+    await eventually(() => application.progress >= goal);
+  }
+
+  function untilReadyToFailOver(): Promise<void> {
+    const isReady = ({ inStep, failover }: NodeStatus): boolean => inStep === true && failover!.isPossible;
+    return eventually(async () => (await statuses()).every(isReady), LONG_WAIT);
+  }
+
+  async function expectVersion(version: string): Promise<void> {
+    for (const status of await statuses()) expect(status).to.include({ version });
+    expect(await site.type(`ssh root@${GATEWAY_HOST} shiplog --version`)).to.equal(`${version}\n`);
+  }
+
+  async function expectAllInvoices(flags = ''): Promise<void> {
+    const paid = await site.type(`bin/shiplog export --prefix invoice/ ${flags} | grep -c '"value":"paid"'`);
+    expect(Number(paid)).to.equal(INVOICE_COUNT);
+  }
+
+  async function expectAllSessions(expected: Sessions, url: string): Promise<void> {
+    await site.type(`bin/shiplog export --prefix ${SESSION_PREFIX} --url ${url} >export.ndjson`);
+    await expected.expectAllIn(createReadStream(join(site.home, 'export.ndjson')), url);
+  }
+
+  async function inOrder(...roles: readonly string[]): Promise<readonly Node[]> {
+    const all = await statuses();
+    return roles.map((role) => NODES[all.findIndex((status) => status.role === role)]!);
+  }
+
+  async function primaryStatus(): Promise<NodeStatus> {
+    return (await statuses()).find(({ role }) => role === 'primary')!;
+  }
+
+  function statuses(): Promise<readonly NodeStatus[]> {
+    const access = '--cacert $SHIPLOG_CA_FILE -H "Authorization: Bearer $(cat $SHIPLOG_TOKEN_FILE)"';
+    const curl = `curl -fsS --max-time 10 ${access}`;
+    return Promise.all(
+      NODES.map(async (node) => JSON.parse(await site.type(`${curl} ${urlOf(node)}/status`)) as NodeStatus),
+    );
+  }
+});
+
+function urlOf({ address }: Node): string {
+  return `https://${address}:4455`;
+}
