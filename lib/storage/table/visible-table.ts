@@ -7,7 +7,7 @@
  * as a transaction for each commit. The collecting is cut short if a caller is waiting for SQLite to catch
  * up.
  */
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isDiskFull, messageOf } from '../../base/errors.ts';
 import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
@@ -480,8 +480,8 @@ export class VisibleTable implements Backlog {
   }
 
   /**
-   * Applies the pending operations to SQLite at shutdown. If time or disk space runs out, the next start
-   * replays the rest from the log.
+   * Applies the pending operations to SQLite as the table closes. If time or disk space runs out, or
+   * another process holds the lock, the next start replays the rest from the log.
    *
    * An up-to-date SQLite table helps to detect damage to the log. If the log is truncated after the shutdown,
    * the next start finds operations in SQLite that the log lacks.
@@ -496,7 +496,12 @@ export class VisibleTable implements Backlog {
         await store.apply(batches, this.renewedValues.changesThrough(batches.at(-1)?.lastLsn ?? 0));
         this.renewedValues.noteApplied(store.applied.lsn);
       } catch (error) {
-        logger.warn('the table stays behind the log until the next start', { reason: messageOf(error) });
+        if (isDiskFull(error) || store.foreignLock === 'write') {
+          logger.warn('the table stays behind the log until the next start', { reason: messageOf(error) });
+        } else {
+          // A rewind would open the table again, although a failed sync may have dropped some of its pages.
+          this.#fail(error);
+        }
         return;
       }
     }

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
+import { spy, stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { PeerCalls, peerAnswer } from '../../../lib/cluster/promotion/peer-calls.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { type TransportHandler, readBody } from '../../../lib/env/network/transport.ts';
 import { readSalvage } from '../../faults/scenarios/journal.ts';
+import { engineOf } from '../../services/past/undo-pair.ts';
 import { type Machine, clientTransport, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
 import { asText } from '../../support/as-text.ts';
@@ -37,6 +39,40 @@ describe('an old primary that rewinds', () => {
       await cluster.stopAll();
     });
   }
+
+  describe('whose table lacks writes as it closes', () => {
+    const diskFull = new ShiplogError('disk-full', 'no space left');
+
+    /** Lets the last transaction before the rewind fail. */
+    async function returnWith(error: ShiplogError): Promise<ForkedPair> {
+      const pair = new ForkedPair();
+      const { cluster, a, b } = pair;
+      await pair.writeShared();
+      cluster.network.partition(a.url, b.url);
+      const stop = spy(engineOf(a).table, 'stop');
+      stub(a.stores.last!, 'apply').callsFake(() => Promise.reject(stop.called ? error : diskFull));
+      await pair.put(a, 'created', 'tail');
+      await pair.failOver();
+      cluster.network.heal();
+      await cluster.clock.advance(10_000);
+      return pair;
+    }
+
+    it('fails after an I/O error, because the kernel may have dropped pages of the table', async () => {
+      const { cluster, a, asked } = await returnWith(
+        new ShiplogError('store-failed', 'EIO: i/o error, fdatasync'),
+      );
+      expect(stateOf(a)).to.equal('failed');
+      expect(asked).not.to.include('/peer/rows');
+      await cluster.stopAll();
+    });
+
+    it('goes on if it has only lacked space', async () => {
+      const pair = await returnWith(diskFull);
+      await pair.expectEqual();
+      await pair.cluster.stopAll();
+    });
+  });
 
   it('saves its tail in a salvage file that names no directory to delete', async () => {
     const pair = await returned();
