@@ -218,7 +218,7 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
   }
 
   function untilReadyToFailOver(): Promise<void> {
-    const isReady = ({ inStep, failover }: NodeStatus): boolean => inStep === true && failover!.isPossible;
+    const isReady = ({ inStep, failover }: NodeStatus): boolean => inStep && failover!.isPossible;
     return eventually(async () => (await statuses()).every(isReady), LONG_WAIT);
   }
 
