@@ -20,8 +20,10 @@ export class Service {
     return Number(readFileSync(this.path(`/run/units/${this.#unit}/MainPID`), 'utf8'));
   }
 
-  /** @throws Error while the process is not running. */
-  /** Mapped files are left out. The kernel reclaims their pages at any time, which could hide a leak. */
+  /**
+   * Mapped files are left out. The kernel reclaims their pages at any time, which could hide a leak.
+   * @throws Error while the process is not running.
+   */
   anonymousBytes(): number {
     const status = readFileSync(this.path(`/proc/${this.pid}/status`), 'utf8');
     const kib = /^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1];
