@@ -18,21 +18,21 @@ export async function withCluster(
   use: (primary: string, replica: string, said: string) => Promise<void>,
 ): Promise<void> {
   const port = await freePort(CLUSTER_PORTS);
-  const cluster = spawn(launcher, ['cluster', '--port', String(port), ...flags], {
+  const command = [launcher, 'cluster', '--port', String(port), ...flags];
+  // One pipe keeps the order of both streams. With two, "are ready" can arrive before the table of nodes.
+  const cluster = spawn('/bin/sh', ['-c', 'exec "$@" 2>&1', 'sh', ...command], {
     cwd,
     env: environment,
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: ['ignore', 'pipe', 'inherit'],
   });
   const exited = once(cluster, 'exit');
   try {
     let said = '';
     const ready = new Promise<void>((resolve) => {
-      for (const stream of [cluster.stdout, cluster.stderr]) {
-        stream.on('data', (data: Buffer) => {
-          said += data.toString();
-          if (said.includes('are ready')) resolve();
-        });
-      }
+      cluster.stdout.on('data', (data: Buffer) => {
+        said += data.toString();
+        if (said.includes('are ready')) resolve();
+      });
     });
     await Promise.race([ready, exited]);
     expect(cluster.exitCode, said).to.equal(null);
