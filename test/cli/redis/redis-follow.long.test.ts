@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type LocalGateway, startLocalGateway } from '../../redis/local-gateway.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
@@ -230,6 +231,22 @@ describe('shiplog import redis://… --follow', () => {
     expect(await following.stop()).to.equal(5);
     expect(following.stderr).to.include('a bound of --evict is too small');
   });
+
+  for (const [outcome, valueBytes, code] of [
+    ['is not exact if its last write takes the keys over a bound', 100_000, 5],
+    ['is exact if its last write stays within a bound', 100, 0],
+  ] as const) {
+    it(`${outcome}, although SQLite applies that write late`, async () => {
+      const slow = await cluster.start(`slow-${code}`, { evict: 'cache/=64KiB' });
+      await using following = await follow(['--add-prefix', 'cache/'], [slow]);
+      const other = new SqliteDatabase(await slow.databasePath());
+      other.exec('BEGIN IMMEDIATE');
+      await call('SET', 'last', 'x'.repeat(valueBytes), 'EX', '3600');
+      const stopped = following.stop();
+      await Promise.race([stopped, sleep(3_000)]).finally(() => other.close());
+      expect(await stopped, following.stderr).to.equal(code);
+    });
+  }
 
   for (const selection of [
     ['--prefix', 'a*'],

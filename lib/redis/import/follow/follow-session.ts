@@ -193,6 +193,7 @@ export class FollowSession {
     await this.#queueStaleStreams(copier);
     await copier.flush(signal);
     await sleep(this.#options.clock, QUIET_MS, signal);
+    await this.#options.target.untilMeasured();
     return {
       lateWrite: await this.#findLateWrite(late),
       losses: [...copier.losses.entries.values()],

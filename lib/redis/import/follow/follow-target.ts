@@ -1,5 +1,5 @@
 /** The cluster, as a follower uses it. Each call outlasts a failover. */
-import { ERROR_KINDS, isErrorCode, isShiplogError } from '../../../base/errors.ts';
+import { ERROR_KINDS, ShiplogError, isErrorCode, isShiplogError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { ImportUpload } from '../../../client/admin/import-upload.ts';
 import type { NodeConnection } from '../../../client/admin/past-calls.ts';
@@ -12,6 +12,7 @@ import { httpStatusOf } from '../../../client/errors.ts';
 import { Exchange } from '../../../client/request/exchange.ts';
 import { REDIRECT_STATUS } from '../../../client/request/redirect.ts';
 import { TransportError } from '../../../env/network/transport.ts';
+import { sleep } from '../../../env/time/clock.ts';
 import type { AckLevel } from '../../../protocol/ack-level.ts';
 import { type Position, formatPosition, isLater, parsePosition } from '../../../protocol/position.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -35,9 +36,13 @@ interface Evictions {
   readonly nodeId: string;
   readonly evictions: number;
   readonly isOverfull: boolean;
+  readonly visibleLsn: number;
+  /** `isOverfull` takes account of the writes through this LSN. */
+  readonly measuredLsn: number;
 }
 
 const TIMEOUT_MS = 15_000;
+const MEASURE_POLL_MS = 100;
 
 export class FollowTarget {
   readonly #options: FollowTargetOptions;
@@ -143,6 +148,27 @@ export class FollowTarget {
     }
   }
 
+  /**
+   * Resolves once `check` would notice that the uploads so far exceed a bound. The size of a prefix includes only
+   * what SQLite has applied, and a large table collects writes for some seconds.
+   */
+  untilMeasured(): Promise<void> {
+    const { clock } = this.#options.node;
+    return this.#askPrimary(async (client) => {
+      const endMs = clock.monotonicMs() + TIMEOUT_MS;
+      const first = await this.#readEvictions(client);
+      for (let last = first; last.measuredLsn < first.visibleLsn; last = await this.#readEvictions(client)) {
+        if (clock.monotonicMs() > endMs) {
+          throw new ShiplogError(
+            'overloaded',
+            'the primary has not yet measured the copy against its bounds',
+          );
+        }
+        await sleep(clock, MEASURE_POLL_MS);
+      }
+    });
+  }
+
   /** Notes evictions, and returns true if a failover has lost a confirmed upload. */
   async check(): Promise<boolean> {
     const { nodeId, evictions, isOverfull } = await this.#askPrimary((client) => this.#readEvictions(client));
@@ -181,14 +207,18 @@ export class FollowTarget {
 
   async #readEvictions(client: ShiplogClient): Promise<Evictions> {
     const selected = this.#options.prefix;
-    const { nodeId, bounds = [] } = await client.status();
+    const { nodeId, positions, bounds = [] } = await client.status();
     const overlapping = bounds.filter(
       ({ prefix }) => prefix.startsWith(selected) || selected.startsWith(prefix),
     );
+    const lsnOf = (position: string): number => parsePosition(position)!.lsn;
+    const measuredLsn = overlapping.some(({ isCounting }) => isCounting) ? -1 : lsnOf(positions.applied);
     return {
       nodeId,
       evictions: overlapping.reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
       isOverfull: overlapping.some(({ usedBytes, boundBytes }) => usedBytes > boundBytes),
+      visibleLsn: lsnOf(positions.visible),
+      measuredLsn: overlapping.length === 0 ? Infinity : measuredLsn,
     };
   }
 
