@@ -104,8 +104,9 @@ export function addClusterCommand(
     .option(
       '--auto-failover',
       'let a replica take over when the primary dies; a directory next to the data serves as the ' +
-        'arbiter, which records which node is the primary',
+        'arbiter, which records which node is the primary (default, if there is a replica)',
     )
+    .option('--no-auto-failover', `leave it to \`${COMMANDS.promote}\` to replace a dead primary`)
     .option(
       '--no-archive',
       'keep no archive, the continuous backup for undo and restore (default: keep up to ' +
@@ -123,11 +124,19 @@ export function addClusterCommand(
 Examples:
   $ ${COMMANDS.startCluster}
   $ ${COMMANDS.startClusterWith} --replicas 3
-  $ ${COMMANDS.startClusterWith} --auto-failover
+  $ ${COMMANDS.startClusterWith} --no-auto-failover
   $ shiplog cluster --port 5000 --data-dir /tmp/try`,
     )
     .action(
-      async ({ replicas, port, dataDir, autoFailover = false, archive, redis, evict }: ClusterFlags) => {
+      async ({
+        replicas,
+        port,
+        dataDir,
+        autoFailover = replicas > 0,
+        archive,
+        redis,
+        evict,
+      }: ClusterFlags) => {
         const dataDirectory =
           dataDir === undefined ? options.defaultDataDirectory : resolve(options.workingDirectory, dataDir);
         const plans = planCluster({

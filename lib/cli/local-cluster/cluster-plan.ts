@@ -200,15 +200,12 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 
 /**
  * Returns the environment variables for a node's process. The node inherits settings such as the log level.
- *
- * By default it also gets `SHIPLOG_ACK_DEFAULT=step`, which makes each write wait until all up-to-date
- * replicas can serve it. A user can then write to one node and at once read the value from another. The
- * bound of the archive's size is such a default, too.
+ * The bound of the archive's size is only a default.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {
-  const defaults = { SHIPLOG_ACK_DEFAULT: 'step', SHIPLOG_ARCHIVE_MAX_BYTES: ARCHIVE_MAX_BYTES };
+  const defaults = { SHIPLOG_ARCHIVE_MAX_BYTES: ARCHIVE_MAX_BYTES };
   return Object.fromEntries(
     Object.entries({ ...defaults, ...variables }).filter(
       ([name]) => !OWN_VARIABLES.has(name) && !name.startsWith('NOTIFY_') && !name.startsWith('WATCHDOG_'),
