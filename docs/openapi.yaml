@@ -967,13 +967,18 @@ components:
     wait:
       name: wait
       in: query
-      description: How long to wait for `min`, at most 60 s.
+      description: How long to wait for `min` and for current data, at most 60 s.
       schema: { $ref: '#/components/schemas/Duration' }
     read:
       name: read
       in: query
-      description: The node answers only if it is in step, so that it has every write acknowledged at `ack=step`.
-      schema: { type: string, enum: [step] }
+      description: |
+        How fresh the result must be. The node's `readDefault` is the default. The header `Shiplog-Read` does the same.
+
+        - `current`: it shows every write acknowledged at `ack=step`. A node that is not in step asks the primary.
+        - `any`: the node answers from the data that it has.
+        - `step`: the node answers only if it is in step.
+      schema: { type: string, enum: [current, any, step] }
     maxLag:
       name: max_lag
       in: query
@@ -1707,6 +1712,7 @@ components:
         positions: { $ref: '#/components/schemas/Positions' }
         inStep: { type: boolean, description: Reads on this node see every write acknowledged at `ack=step`. }
         doubt: { oneOf: [{ $ref: '#/components/schemas/Doubt' }, { type: 'null' }] }
+        readDefault: { type: string, enum: [current, any], description: What a read without `read` gets. }
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }
         keyCount: { type: [integer, 'null'], description: The number of keys. It may be minutes old. }

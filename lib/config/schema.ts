@@ -149,7 +149,7 @@ export const OPTIONS = {
   }),
   ackDefault: option({
     type: ackLevel(),
-    fallback: 'local',
+    fallback: 'step',
     group: 'node',
     live: true,
     description:
@@ -162,6 +162,15 @@ export const OPTIONS = {
     group: 'node',
     live: true,
     description: "lowest ack level of any write; a request's lower level is raised to this one",
+  }),
+  readDefault: option({
+    type: oneOf('current', 'any'),
+    fallback: 'current',
+    group: 'node',
+    live: true,
+    description:
+      'what a read returns if the request sets no read level: current data or an error (current), or ' +
+      'whatever this node has, which may be old (any)',
   }),
   evict: option({
     type: evictionBounds(),
@@ -572,7 +581,7 @@ function arbiterContradictions(config: Config): readonly [OptionName, string][] 
     found.push([
       'arbiter',
       `an automatic failover keeps only writes at the ack level step or more, but writes here get ${ack}: ` +
-        'set ackDefault or ackMinimum to step, for instance with --ack-default step',
+        'remove ackDefault, or set ackMinimum to step',
     ]);
   }
   if (config.arbiterCertFile !== undefined && config.arbiterKeyFile === undefined) {

@@ -221,6 +221,7 @@ function liveOptions(config: Config): LiveNodeOptions {
     queueBytesMax,
     ackDefault,
     ackMinimum,
+    readDefault: config.readDefault,
     bounds,
     runsRedisCommands: config.runRedisCommands,
     showsQueueNames: config.showQueueNames,

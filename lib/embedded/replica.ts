@@ -19,7 +19,7 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
  * A client with a replica in the same process. It reads single keys directly from that replica, and uses HTTP
  * for all other calls.
  *
- * Reads use HTTP too while the replica lacks a write that this client has already seen.
+ * Reads use HTTP too while the replica is not in step, or lacks a write that this client has already seen.
  */
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */
@@ -72,13 +72,15 @@ export class Replica extends Client implements AsyncDisposable {
   ): Promise<ReadValue<Converted> | undefined> {
     const { node } = this.#own;
     options?.signal?.throwIfAborted();
+    const mustBeCurrent = node.current.isDefault;
+    if (mustBeCurrent && node.step.mayBeStale) return overHttp();
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
     if (!isShown(node, min === shown ? visible : parsePosition(min)!)) return overHttp();
     const row = node.reads.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
-    if (waiting !== undefined) await waiting;
+    if (waiting !== undefined && (await waiting) !== undefined && mustBeCurrent) return overHttp();
     this.session.note(shown);
     if (row === undefined) return undefined;
     const found = { value: convert(row.value, key), position: formatPosition(row.position) };

@@ -56,6 +56,7 @@ const CLONE_RETRY_MS = 200;
 export class Node implements NodeApi {
   readonly reads: NodeApi['reads'];
   readonly fills: NodeApi['fills'];
+  readonly current: NodeApi['current'];
   readonly step: LeasedReads;
   readonly watches: NodeApi['watches'];
   readonly writes: NodeApi['writes'];
@@ -164,6 +165,7 @@ export class Node implements NodeApi {
     });
     this.reads = this.#data.reads;
     this.fills = this.#data.fills;
+    this.current = this.#data.current;
     this.watches = this.#data.watches;
     this.writes = this.#data.writes;
     this.routing = this.#data.routing;
@@ -191,6 +193,7 @@ export class Node implements NodeApi {
       snapshots: this.#snapshots,
       routing: this.#data.routing,
       fills: this.#data.fills,
+      current: this.#data.current,
     });
     this.admin = new AdminService({
       ...this.#cluster,

@@ -6,6 +6,7 @@ import type { BoundStatus } from './eviction-bound.ts';
 import type { FailoverStatus } from './failover-document.ts';
 import type { FormatsStatus } from './formats-document.ts';
 import type { QuotaStatus } from './quota.ts';
+import type { ReadDefault } from './read-level.ts';
 
 export type NodeRole = 'primary' | 'replica';
 
@@ -43,6 +44,8 @@ export interface NodeStatus {
   readonly inStep: boolean;
   /** Why reads on this node may be stale, or null if the node knows of no such reason. */
   readonly doubt: StepDoubt | null;
+  /** What a read gets that names no level. It is `any` in a cluster that does not use the ack level `step`. */
+  readonly readDefault: ReadDefault;
   readonly uptimeMs: number;
   /** The node's option of this name. Releases up to 0.28 omit it. */
   readonly failoverPriority?: number | undefined;

@@ -2,6 +2,7 @@
 import type { Environment } from '../env/environment.ts';
 import { KeyReservations } from '../write/reservations/key-reservations.ts';
 import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
+import { CurrentReads, type CurrentReadsHost } from './current-reads.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import { Imports } from './import/imports.ts';
@@ -18,6 +19,7 @@ export type DataHost = PositionsHost &
   RoutingHost &
   WriteHost &
   FillReadsHost &
+  CurrentReadsHost &
   WatchHost &
   PastHost &
   Pick<Environment, 'random'>;
@@ -25,6 +27,7 @@ export type DataHost = PositionsHost &
 export interface DataServices {
   readonly reads: ReadService;
   readonly fills: FillReads;
+  readonly current: CurrentReads;
   readonly writes: WriteService;
   readonly routing: WriteRouter;
   readonly watches: Watches;
@@ -44,6 +47,7 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
   return {
     reads,
     fills: new FillReads(host, reads, routing),
+    current: new CurrentReads(host, reads, routing),
     writes,
     routing,
     watches: new Watches(host, reads),

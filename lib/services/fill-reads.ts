@@ -20,7 +20,7 @@ import { formatPosition, parsePosition } from '../protocol/position.ts';
 import type { FillRules } from '../write/fills/fill-rules.ts';
 import type { ReadKeys } from '../write/fills/unshown-fills.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
-import type { Reads, ShownFills } from './read-api.ts';
+import type { ReadIndex, Reads, ShownFills } from './read-api.ts';
 import type { WriteRouter } from './write-router.ts';
 
 export const FILLS_PATH = '/peer/fills';
@@ -81,9 +81,17 @@ export class FillReads implements ShownFills {
     return covered && this.#catchUpWith(url, covered);
   }
 
-  /** Serves `POST /peer/fills`. @throws ShiplogError `bad-request`. */
-  async serve(request: TransportRequest): Promise<TransportResponse> {
-    const read = validated(REQUEST, await readPeerCall(request));
+  /**
+   * Serves `POST /peer/fills`, with which a replica also asks for a read index: see current-reads.ts.
+   * @throws ShiplogError `bad-request`; the error of `readIndex`.
+   */
+  async serve(request: TransportRequest, readIndex: () => Promise<ReadIndex>): Promise<TransportResponse> {
+    const call = await readPeerCall(request);
+    if (call['mustBeCurrent'] === true) {
+      const { position, isSure } = await readIndex();
+      return peerAnswer({ position: formatPosition(position), isSure });
+    }
+    const read = validated(REQUEST, call);
     if (read === undefined) {
       throw new ShiplogError(
         'bad-request',

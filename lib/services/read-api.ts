@@ -2,6 +2,7 @@
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
+import type { StepDoubt } from '../protocol/status-document.ts';
 import type { ValueSummary } from '../protocol/value-summary.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
@@ -83,6 +84,39 @@ export interface ShownFills {
    * @throws ShiplogError `not-in-step`, through the promise, if the primary is alive but too slow.
    */
   untilShown(read: ReadKeys, asksPrimary: boolean): Promise<void> | undefined;
+}
+
+/** The primary's position at a moment when it had every acknowledged write. All nodes in step have reached it. */
+export interface ReadIndex {
+  readonly position: Position;
+  /** False if the primary can't rule out that an operator has promoted another node. */
+  readonly isSure: boolean;
+}
+
+/** Serves reads at the level `current` on a node that is not in step. */
+export interface CurrentReadsApi {
+  /** True if this is the level of a read that names none. */
+  readonly isDefault: boolean;
+
+  /**
+   * Resolves once reads on this node show every write that was acknowledged before the call.
+   * @returns the primary's answer, or undefined if this node needed none.
+   * @throws ShiplogError `not-in-step` after `waitMs`, or `not-ready`.
+   */
+  untilCurrent(waitMs: number, signal: AbortSignal): Promise<ReadIndex | undefined>;
+
+  /**
+   * Resolves once all nodes in step have the last write that a read has shown, so that no later read misses it.
+   * @param known the result of `untilCurrent` for that read.
+   * @returns the warning for the response, if one remains.
+   * @throws the errors of `untilCurrent`.
+   */
+  untilEverywhere(
+    shown: Position,
+    known: ReadIndex | undefined,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<StepDoubt | undefined>;
 }
 
 export interface ReadResult {

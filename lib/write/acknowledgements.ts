@@ -143,8 +143,7 @@ export class Acknowledgements implements AckPolicy {
 
   levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel {
     const level = strongerAck(requested ?? settings.ackDefault, settings.ackMinimum);
-    const isLocal = level === 'memory' || level === 'local';
-    return isLocal && this.#options.failover?.mayBeReplaced() === true ? 'step' : level;
+    return isLocal(level) && this.#options.failover?.mayBeReplaced() === true ? 'step' : level;
   }
 
   /**
@@ -354,11 +353,15 @@ export class Acknowledgements implements AckPolicy {
 }
 
 /**
- * Returns whether the settings enable the ack level `step`. At that level, the primary answers a write only
- * after every up-to-date replica can serve it to readers.
+ * Returns whether writes get the ack level `step`, or a higher one. The primary then answers a write only after
+ * every up-to-date replica can serve it to readers.
  */
 export function keepsStep({ ackDefault, ackMinimum }: AckSettings): boolean {
-  return ackDefault === 'step' || ackMinimum === 'step';
+  return !isLocal(ackDefault) || !isLocal(ackMinimum);
+}
+
+function isLocal(level: AckLevel): boolean {
+  return level === 'memory' || level === 'local';
 }
 
 function listOf<Waiter>(lists: Map<ReplicaLevel, Waiter[]>, level: ReplicaLevel): Waiter[] {

@@ -36,6 +36,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   clientCaFile: 'file',
   certificateMargin: 'duration',
   ackDefault: 'level',
+  readDefault: 'level',
   ackMinimum: 'level',
   arbiter: 'url',
   streamEarly: 'true|false',

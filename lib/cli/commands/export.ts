@@ -16,7 +16,7 @@ import {
   REDIS_TLS_FLAGS,
   refuseFlags,
 } from '../arguments/redis-options.ts';
-import { FAIL_IF_BEHIND_OPTION, checkLag } from '../connection/lag-check.ts';
+import { FAIL_IF_BEHIND_OPTION, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import type { RedisExportOptions } from '../redis/redis-export.ts';
 import { checkOutput } from '../files/output-file.ts';
@@ -52,6 +52,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
       parseMin,
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(allowStaleOption())
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)
     .option(...REDIS_KEY_OPTION)
@@ -84,7 +85,7 @@ Examples:
       const { url, prefix, min, json } = options;
       const { terminal, environment } = context;
       const { disk } = environment;
-      const connection = connectionOf(context, url);
+      const connection = connectionOf(context, url, options);
       const download = new ExportDownload({
         ...connection,
         ...(prefix !== undefined && { prefix }),

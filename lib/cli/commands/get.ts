@@ -9,7 +9,7 @@ import { partsOf, readableText } from '../../redis/protocol/member-text.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import type { NodeConnection } from '../../client/admin/past-calls.ts';
 import { readCollection } from '../../redis/client/read-collection.ts';
@@ -50,6 +50,7 @@ export function addGetCommand(program: Command, context: CommandContext): void {
       "print the position of the key's last write and the key's expiry time, instead of the value",
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(allowStaleOption())
     .addHelpText(
       'after',
       `
@@ -74,7 +75,7 @@ write.`,
     .action(async (key: string, flags: GetFlags) => {
       const { terminal } = context;
       const { url, min, meta, json } = flags;
-      const node = connectionOf(context, url);
+      const node = connectionOf(context, url, flags);
       const client = new ShiplogClient(node);
       await checkLag(context, client, flags);
       const found = await readValue(client, key, { min });

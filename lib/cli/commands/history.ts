@@ -17,7 +17,7 @@ import {
   showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
 import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../../tools/command-line.ts';
@@ -62,6 +62,7 @@ export function addHistoryCommand(program: Command, context: CommandContext, res
       momentParser(context.environment.clock),
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(allowStaleOption())
     .addHelpText(
       'after',
       `
@@ -89,7 +90,7 @@ async function showHistory(
   const { limit, url, json = false } = flags;
   const until = flags.until === undefined ? undefined : momentParameter(flags.until);
   showMoment(context, '--until', flags.until);
-  const connection = connectionOf(context, url);
+  const connection = connectionOf(context, url, flags);
   await checkLag(context, new ShiplogClient(connection), flags);
   const activity = terminal.activity();
   const listed: HistoryEntry[] = [];

@@ -8,7 +8,7 @@ import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { integerIn, parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
+import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { ClientFiles } from '../../tools/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
@@ -66,6 +66,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     .option('--all', 'with --delete and no prefix: delete every key')
     .option('--yes', 'with --delete: do not ask for confirmation')
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(allowStaleOption())
     .addHelpText(
       'after',
       `
@@ -81,7 +82,7 @@ After --delete, the command prints the \`shiplog undo\` command that restores th
       const { terminal } = context;
       const { url, from, before, json, values, min } = options;
       warnOfUrlAsPrefix(terminal, { prefix, url });
-      const client = clientOf(context, url);
+      const client = clientOf(context, url, options);
       const range = { prefix, from, before };
       if (values === true && json !== true) {
         keys.error('error: --values needs --json: a value may have several lines');

@@ -20,7 +20,12 @@ import {
   urlsIn,
   withAccessOptions,
 } from '../arguments/common-options.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/lag-check.ts';
+import {
+  FAIL_IF_BEHIND_OPTION,
+  type LagFlags,
+  allowStaleOption,
+  reportLag,
+} from '../connection/lag-check.ts';
 import { resolveList } from '../connection/named-nodes.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
@@ -55,6 +60,7 @@ function addSave(snapshot: Command, context: CommandContext, results: Writable):
     .argument('[file]', 'a new file, or - for standard output')
     .option(...URL_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(allowStaleOption())
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -66,7 +72,7 @@ Examples:
   $ shiplog snapshot save http://127.0.0.1:4466 - | gzip > backup.shiplog.gz
   $ shiplog snapshot save http://127.0.0.1:4466 backup.shiplog
   $ shiplog snapshot save http://10.0.0.1:4455,http://10.0.0.2:4455 backup.shiplog
-  $ shiplog snapshot save http://127.0.0.1:4466 "backup-$(date +%F).shiplog" --fail-if-behind --json`,
+  $ shiplog snapshot save http://127.0.0.1:4466 "backup-$(date +%F).shiplog" --json`,
     )
     .action(async (_url: unknown, _file: unknown, options: SaveFlags, command: Command) => {
       const { nodes, file } = saveArgumentsOf(command);
@@ -79,11 +85,12 @@ Examples:
         nodes === undefined ? (options.url ?? defaultUrl(context)) : await resolveList(context, nodes);
       // A download resumes only on the node that began it, so all requests go to one node.
       const url = await firstToAsk(context, urlsIn(list));
-      // Ask for the status first, so that the command fails at once if the node is unreachable. The download
-      // itself would keep retrying.
-      const status = await clientOf(context, url).status();
-      reportLag(context, status, options);
-      const { name, positions, table } = status;
+      // The download would keep retrying a node that is unreachable or cut off, so a plain read comes first. After
+      // it, the node's position includes every acknowledged write.
+      const client = clientOf(context, url, options);
+      reportLag(context, await client.status(), options);
+      await client.keys({ limit: 1 });
+      const { name, positions, table } = await client.status();
       if (table.verdict === 'damaged') {
         terminal.warn(
           printable(
@@ -98,7 +105,7 @@ Examples:
       const download = new SnapshotDownload({
         ...environment,
         min: positions.visible,
-        transport: nodeTransport(context),
+        transport: nodeTransport(context, { allowStale: true }),
         logger: SILENT_LOGGER,
         baseUrl: url,
         path,

@@ -10,7 +10,13 @@ import { valueDocumentOf, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseMin, parseText, urlsIn, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag, monitorLag } from '../connection/lag-check.ts';
+import {
+  FAIL_IF_BEHIND_OPTION,
+  type LagFlags,
+  allowStaleOption,
+  checkLag,
+  monitorLag,
+} from '../connection/lag-check.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { previewValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
@@ -53,6 +59,7 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
       ).conflicts('json'),
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(allowStaleOption())
     .addHelpText(
       'after',
       `
@@ -72,11 +79,13 @@ Exit code 8: the log no longer contains the position to continue from.`,
       warnOfUrlAsPrefix(context.terminal, { prefix, url });
       const urls = urlsIn(url ?? defaultUrl(context));
       let watchedUrl = await firstToAsk(context, urls);
+      // A node that is behind does not refuse to send changes, so the command has to warn of it.
+      const lagFlags = { ...flags, allowStale: true };
       // Contact the node first, so that a wrong address fails at once instead of being retried.
-      await checkLag(context, clientOf(context, watchedUrl), flags);
+      await checkLag(context, clientOf(context, watchedUrl), lagFlags);
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
-      const send = fetchOver(nodeTransport(context));
+      const send = fetchOver(nodeTransport(context, flags));
       const db = connect([watchedUrl, ...urls], {
         timeout: '1min',
         fetch: (target, request) => {
@@ -86,7 +95,7 @@ Exit code 8: the log no longer contains the position to continue from.`,
           return send(target, request);
         },
       });
-      monitorLag(context, () => clientOf(context, watchedUrl), flags, end.signal).catch((error: unknown) =>
+      monitorLag(context, () => clientOf(context, watchedUrl), lagFlags, end.signal).catch((error: unknown) =>
         end.abort(error),
       );
       const changes = db.watchBytes({ prefix, key, after, initial, signal: end.signal });

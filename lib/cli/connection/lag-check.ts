@@ -1,9 +1,9 @@
 /**
- * Tells the user of a reading command that its node may have old data.
- *
- * The check uses the node's status instead of the header `Shiplog-Step`. Only clusters with `ack=step` send that
- * header, and a healthy replica also sends it whenever it trails by a fraction of a second.
+ * Tells the user of a reading command that its node may have old data. By default, a replica refuses such a read
+ * itself. This check covers the rest: `--allow-stale`, watches, a primary that has lost its replicas, and nodes that
+ * serve old data because of their options.
  */
+import { Option } from 'commander';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
@@ -18,11 +18,19 @@ const MONITOR_INTERVAL_MS = 5_000;
 
 export const FAIL_IF_BEHIND_OPTION = [
   '--fail-if-behind',
-  'if the node may have stale data, exit with code 75 instead of printing a warning',
+  'exit with code 75 at once if the node lags, or is a primary that hears no replica',
 ] as const;
+
+export function allowStaleOption(): Option {
+  return new Option(
+    '--allow-stale',
+    'read what the node has, even if it can not reach the primary to make sure that this is current',
+  ).conflicts('failIfBehind');
+}
 
 export interface LagFlags {
   readonly failIfBehind?: boolean;
+  readonly allowStale?: boolean;
 }
 
 type StatusSource = Pick<ShiplogClient, 'status'>;
@@ -79,7 +87,8 @@ export function reportLag({ terminal }: CommandContext, status: StatusDocument, 
   if (reason === undefined) return;
   const message = `${status.name} may be behind: ${reason}; see \`shiplog status\`, or ask another node`;
   if (flags.failIfBehind === true) throw new ShiplogError('not-in-step', message);
-  terminal.warn(message);
+  const refusesStale = status.role === 'replica' && status.readDefault === 'current';
+  if (!refusesStale || flags.allowStale === true) terminal.warn(message);
 }
 
 function lagReasonOf({ role, doubt, upstream }: StatusDocument): string | undefined {

@@ -5,8 +5,10 @@ import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
 import type { Transport } from '../../env/network/transport.ts';
+import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import type { CommandContext } from '../command-context.ts';
 import { DEFAULT_URL, parseUrlList, urlsIn } from '../arguments/common-options.ts';
+import type { LagFlags } from './lag-check.ts';
 import { addressDefaultsOf } from './node-address.ts';
 import { NodeListTransport } from './node-list-transport.ts';
 import { NodeSearch } from './node-search.ts';
@@ -15,16 +17,20 @@ import { NodeSearch } from './node-search.ts';
  * Returns a client for `url` if given, else for SHIPLOG_URL, else for the primary of a local cluster.
  * With a list of URLs, the client uses a node that is up.
  */
-export function clientOf(context: CommandContext, url: string | undefined): ShiplogClient {
-  return new ShiplogClient(connectionOf(context, url));
+export function clientOf(context: CommandContext, url: string | undefined, flags?: LagFlags): ShiplogClient {
+  return new ShiplogClient(connectionOf(context, url, flags));
 }
 
 /** Returns what a call needs to reach the same node as `clientOf`. */
-export function connectionOf(context: CommandContext, url: string | undefined): NodeConnection {
+export function connectionOf(
+  context: CommandContext,
+  url: string | undefined,
+  flags?: LagFlags,
+): NodeConnection {
   const list = url ?? defaultUrl(context);
   const urls = urlsIn(list);
   const { clock } = context.environment;
-  const direct = nodeTransport(context);
+  const direct = nodeTransport(context, flags);
   const transport = urls.length === 1 ? direct : new NodeListTransport({ transport: direct, clock, urls });
   return { transport, clock, url: list };
 }
@@ -42,12 +48,19 @@ export async function firstToAsk(context: CommandContext, urls: readonly string[
   }).forRead();
 }
 
-/** Returns a transport that adds the user's access token to every request. */
-export function nodeTransport({ environment, accessToken }: CommandContext): Transport {
-  return new BearerTransport(environment.transport, () => {
+/** Returns a transport that adds the user's access token to every request, and passes `--allow-stale` on. */
+export function nodeTransport({ environment, accessToken }: CommandContext, flags: LagFlags = {}): Transport {
+  const bearer = new BearerTransport(environment.transport, () => {
     const token = accessToken();
     return token === undefined ? [] : [token];
   });
+  if (flags.allowStale !== true) return bearer;
+  return {
+    request: (url, request) =>
+      bearer.request(url, { ...request, headers: { ...request.headers, ...ACCEPTS_STALE } }),
+    addsNoToken: () => bearer.addsNoToken(),
+    close: () => bearer.close(),
+  };
 }
 
 /**

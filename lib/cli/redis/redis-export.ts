@@ -58,7 +58,7 @@ export async function exportRedis(
   const keptPart = bytesOfText(prefix.slice(stripped.length));
   // The gateway's hashed keys lie elsewhere in their database, and only their values tell their names.
   const readPrefix = isDatabasePrefix(stripped) ? stripped : prefix;
-  const node = connectionOf(context, options.url);
+  const node = connectionOf(context, options.url, options);
   await checkLag(context, new ShiplogClient(node), options);
 
   let position: string | null = null;

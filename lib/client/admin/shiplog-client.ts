@@ -10,6 +10,7 @@ import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
 import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
 import type { QueuesDocument } from '../../protocol/queues-document.ts';
+import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import type { TrafficDocument } from '../../protocol/traffic-document.ts';
 import type {
   BatchCheck,
@@ -220,7 +221,9 @@ export class ShiplogClient {
 
   /** Describes the job queues of all gateways that use this node. Only the primary knows their traffic. */
   async queues(): Promise<QueuesDocument> {
-    const document = await this.#json<QueuesDocument>('/queues?sites=true', this.#timeoutMs);
+    // An operator needs these figures during an outage too.
+    const call = calls.document<QueuesDocument>('/queues?sites=true');
+    const document = await this.#run({ ...call, headers: { ...call.headers, ...ACCEPTS_STALE } });
     if (!Array.isArray(document?.queues)) throw protocolError('the answer does not list the queues');
     return document;
   }

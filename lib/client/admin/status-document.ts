@@ -30,6 +30,8 @@ export interface StatusDocument {
    */
   readonly inStep?: boolean;
   readonly doubt?: 'behind' | 'alone' | null;
+  /** With `current`, the node itself refuses a read that may be stale. */
+  readonly readDefault?: 'current' | 'any';
   readonly uptimeMs: number;
   /** The node's option of this name. Releases up to 0.28 omit it. */
   readonly failoverPriority?: number | undefined;

@@ -15,6 +15,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/known-writes.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
+import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
 import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
@@ -137,7 +138,8 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
-      headers: OWN_LEVEL_HEADERS,
+      // The log brings what the snapshot lacks.
+      headers: { ...OWN_LEVEL_HEADERS, ...ACCEPTS_STALE },
       // Ask for a snapshot that reaches at least `salvagedAfterLsn`, the LSN up to which this node must keep
       // its operations. Installing an older snapshot would lose some of them.
       ...(own?.salvagedAfterLsn != null && {

@@ -13,6 +13,13 @@ export interface LeasedReadsApi {
    * date, or if the cluster does not use `ack=step`.
    */
   readonly doubt: StepDoubt | undefined;
+  /**
+   * True if a read on this node can't count as current. That is any `doubt`, except that of a primary which only
+   * an operator can replace: it goes on taking writes, so it has the latest ones.
+   */
+  readonly mayBeStale: boolean;
+  /** Call this again and again while a read waits. A primary then removes a silent holder without delay. */
+  noteWaitingRead(): void;
   /** This is true if reads on this node show every write that any node has acknowledged. */
   readonly isSure: boolean;
   /**

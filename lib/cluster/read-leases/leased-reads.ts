@@ -12,6 +12,7 @@ import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
+import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
@@ -39,6 +40,7 @@ export interface LeasedReadsOptions {
     readonly isInStep: boolean;
     readonly minAppliedLsn: number;
     readonly replicatedLsn: number;
+    readonly lastHeartbeat: Pick<HeartbeatFrame, 'epoch' | 'keepsStep'> | undefined;
   };
   /** Returns true if this node's configuration uses `ack=step`. */
   readonly keepsStep: () => boolean;
@@ -55,6 +57,16 @@ export class LeasedReads implements LeasedReadsApi {
     this.#options = options;
     this.#replicated = new ReplicatedReads(options);
     this.minAppliedChanges = options.minAppliedChanges;
+  }
+
+  /** False if this node does not use `ack=step`, or if the primary that it follows has said so of itself. */
+  get isInUse(): boolean {
+    const { keepsStep, upstream, generation } = this.#options;
+    const heartbeat = upstream.lastHeartbeat;
+    return (
+      keepsStep() &&
+      (heartbeat?.keepsStep !== false || heartbeat.epoch.id !== generation.engine?.history.current?.id)
+    );
   }
 
   /** Returns true if reads on this node see every write that was acknowledged with `ack=step`. */
@@ -83,9 +95,21 @@ export class LeasedReads implements LeasedReadsApi {
   }
 
   get doubt(): StepDoubt | undefined {
-    if (!this.#options.keepsStep() || this.isInStep) return undefined;
+    if (!this.isInUse || this.isInStep) return undefined;
     const { state } = this.#options.role;
     return state === 'primary' || state === 'proving' ? 'alone' : 'behind';
+  }
+
+  get mayBeStale(): boolean {
+    if (this.doubt === undefined) return false;
+    const { role, generation } = this.#options;
+    const leases = role.state === 'primary' ? generation.downstream?.leases : undefined;
+    // The LSN is unknown while the primary asks the members whether one of them has replaced it.
+    return leases === undefined || leases.mayBeReplaced || leases.minAppliedLsn < 0;
+  }
+
+  noteWaitingRead(): void {
+    this.#options.generation.downstream?.leases.noteWaitingRead();
   }
 
   get isSure(): boolean {
@@ -93,17 +117,16 @@ export class LeasedReads implements LeasedReadsApi {
   }
 
   async untilSure(waitMs: number, signal?: AbortSignal): Promise<void> {
-    const { node, generation, keepsStep } = this.#options;
-    if (!keepsStep()) {
+    if (!this.isInUse) {
       throw new ShiplogError(
         'bad-request',
         'read=step needs ackDefault or ackMinimum "step" on all nodes: without that, no node is in step',
       );
     }
-    const { clock } = node.environment;
+    const { clock } = this.#options.node.environment;
     for (const endMs = clock.monotonicMs() + waitMs; !this.isSure;) {
       const leftMs = endMs - clock.monotonicMs();
-      generation.downstream?.leases.noteWaitingRead();
+      this.noteWaitingRead();
       if (leftMs <= 0) throw this.notSure();
       await sleep(clock, Math.min(POLL_INTERVAL_MS, leftMs), signal);
     }
@@ -126,7 +149,7 @@ export class LeasedReads implements LeasedReadsApi {
     const { engine } = this.#options.generation;
     if (engine === undefined || engine.visibleLsn <= minAppliedLsn) return undefined;
     const dependsOnLsn = this.dependsOnLsn(lsn, key);
-    // Only the primary waits while it is out of step. A replica goes on answering, with the warning `behind`.
+    // Only the primary waits while it is out of step. A replica has no news of the other nodes then.
     if (dependsOnLsn > this.#replicated.replicatedLsn) {
       const applying = this.#untilApplied(dependsOnLsn);
       return this.#replicated

@@ -8,7 +8,7 @@ import type { LeasedReadsApi } from '../../cluster/read-leases/leased-reads-api.
 /** The facts about a request that its `Shiplog-Step` header depends on. */
 export interface StampedRequest {
   readonly isRead: boolean;
-  /** True if the node confirmed `read=step` after the read. The response then needs no warning. */
+  /** True if the node has made sure that the read is current. The response then needs no warning. */
   isVerified: boolean;
   /** The node's doubt when it executed the request. It causes a warning even if it has ended since. */
   earlierDoubt: StepDoubt | undefined;
@@ -25,4 +25,10 @@ export function stepStamp(request: StampedRequest, step: LeasedReadsApi): StepDo
 /** Saves the node's doubt in the request. Call this at the moment of the read or write. */
 export function noteDoubt(request: StampedRequest, step: LeasedReadsApi): void {
   request.earlierDoubt = step.doubt;
+}
+
+/** Fixes the warning for a read. A doubt that arises later does not concern its data. */
+export function settleDoubt(request: StampedRequest, doubt: StepDoubt | undefined): void {
+  request.earlierDoubt = doubt;
+  request.isVerified = doubt === undefined;
 }

@@ -1,5 +1,6 @@
 import type { BodyBudget } from '../../base/body-budget.ts';
 import type { PacedClock } from '../../env/time/paced-clock.ts';
+import type { ReadIndex } from '../../services/read-api.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { type ByteRange, copyBytes, textOf } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
@@ -59,7 +60,7 @@ export interface DataCall extends Route {
 /** The parts of a node that data calls use. */
 export type DataNode = Pick<
   NodeApi,
-  'clusterId' | 'reads' | 'fills' | 'step' | 'writes' | 'routing' | 'report'
+  'clusterId' | 'reads' | 'fills' | 'current' | 'step' | 'writes' | 'routing' | 'report'
 >;
 
 /** What the handler of a data route works with: the local node, and methods to send the response. */
@@ -85,6 +86,8 @@ export interface WaitingRequest extends StampedRequest {
   readonly requester: Client;
   /** What the request's token allowed when the request arrived. */
   readonly grant: Grant;
+  /** The primary's answer, if this node had to ask it before the read. */
+  readIndex?: ReadIndex | undefined;
 }
 
 /** A data request whose token allows its route. It comes from the fast path, Koa or a replica. */
@@ -105,6 +108,7 @@ export class DataRequest implements WaitingRequest {
   /** True once a read has waited for the fills of the keys that it has missed. */
   hasAwaitedFills = false;
   earlierDoubt: StepDoubt | undefined;
+  readIndex: ReadIndex | undefined;
   beganMs = 0;
   /** The key that names this request in the log of slow calls. A `/get` needs none, because it keeps its bytes. */
   firstKey: string | undefined;

@@ -21,8 +21,8 @@ import { BINARY_TYPE, acceptsOnlyText } from '../request/media-type.ts';
 import { READ_PARAMETERS } from '../request/parameters.ts';
 import type { CallContext, DataCall, DataRequest } from './data-request.ts';
 import {
-  isFresh,
   isReplicated,
+  mayReadNow,
   replicatedPosition,
   untilEverywhere,
   untilFillsShown,
@@ -49,7 +49,7 @@ function get(request: DataRequest, calls: CallContext): Answering {
     key,
   } = request;
   calls.noteKey(request, key);
-  if (!isFresh(node, asked)) return readAfter(untilShown(request, node, asked), request, calls, false);
+  if (!mayReadNow(node, asked)) return readAfter(untilShown(request, node, asked), request, calls, false);
   const cached = cachedRow(node.reads, key);
   if (cached !== undefined) return whenEverywhere(cached ?? undefined, request, calls, false);
   const text = textOf(key);
@@ -86,7 +86,7 @@ function whenEverywhere(
   // change during the wait.
   const { node } = calls;
   const lsn = row?.position.lsn;
-  const visible = isReplicated(node)
+  const visible = isReplicated(request, node)
     ? node.reads.visiblePosition()
     : replicatedPosition(request, node, node.step.dependsOnLsn(lsn, request.key));
   const waiting = untilEverywhere(request, node, lsn, request.key);

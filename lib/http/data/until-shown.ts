@@ -1,12 +1,14 @@
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
+import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { NodeApi } from '../../node/node-api.ts';
-import { noteDoubt } from '../answer/step-stamp.ts';
+import type { Client } from '../access/client.ts';
+import { noteDoubt, settleDoubt } from '../answer/step-stamp.ts';
 import type { Freshness } from '../request/parameters.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { DataRequest, WaitingRequest } from './data-request.ts';
 
-type ReadingNode = Pick<NodeApi, 'reads' | 'step'>;
+type ReadingNode = Pick<NodeApi, 'reads' | 'step' | 'current'>;
 
 /** Returns whether reads on this node already see the write at `position`. */
 export function isShown(node: ReadingNode, position: Position): boolean {
@@ -14,25 +16,38 @@ export function isShown(node: ReadingNode, position: Position): boolean {
   return hot !== undefined && position.lsn <= hot.visibleLsn && hot.history.contains(position);
 }
 
-/** Returns whether the node has reached `min` and, if `isSure` is set, has every acknowledged write. */
-export function isFresh(node: ReadingNode, { min, isSure }: Freshness): boolean {
-  return (min === undefined || isShown(node, min)) && (!isSure || node.step.isSure);
+/** Returns whether the node has reached `min` and, for `read=step`, is in step. */
+export function isFresh(node: ReadingNode, { min, level }: Freshness): boolean {
+  return (min === undefined || isShown(node, min)) && (level !== 'step' || node.step.isSure);
+}
+
+/** Returns whether a read may go ahead without `untilShown`. */
+export function mayReadNow(node: ReadingNode, freshness: Freshness): boolean {
+  return isFresh(node, freshness) && !(mustBeCurrent(node, freshness) && node.step.mayBeStale);
+}
+
+function mustBeCurrent(node: ReadingNode, { level }: Freshness): boolean {
+  return level === undefined ? node.current.isDefault : level === 'current';
 }
 
 /**
- * Waits until `isFresh` holds. The request is dropped if its client disconnects meanwhile, because a write must not
- * take effect minutes after the client has given up.
+ * Waits until the node is as fresh as the request demands. The request is dropped if its client disconnects
+ * meanwhile, because a write must not take effect minutes after the client has given up.
  * @throws ClientGoneError if the client disconnects.
- * @throws ShiplogError from `Reads.waitFor`, `LeasedReadsApi.untilSure` or `RequestHead.checkAccess`.
+ * @throws ShiplogError from `Reads.waitFor`, `LeasedReadsApi.untilSure`, `CurrentReadsApi.untilCurrent` or
+ * `RequestHead.checkAccess`.
  */
 export async function untilShown(
   request: WaitingRequest,
   node: ReadingNode,
   freshness: Freshness,
 ): Promise<void> {
-  if (!isFresh(node, freshness)) await waitUntilFresh(request, node, freshness);
+  if (!(request.isRead ? mayReadNow : isFresh)(node, freshness))
+    await waitUntilFresh(request, node, freshness);
+  if (!request.isRead) return;
   // The read follows now. Its response must warn even if the node catches up before sending it.
-  if (request.isRead) noteDoubt(request, node.step);
+  if (request.readIndex === undefined) noteDoubt(request, node.step);
+  else settleDoubt(request, request.readIndex.isSure ? undefined : 'behind');
 }
 
 /** Works like `untilShown`, for a read of the keys under a prefix. It also waits for their fills. */
@@ -62,22 +77,29 @@ export function untilFillsShown(
 }
 
 async function waitUntilFresh(
-  { head, requester, grant }: WaitingRequest,
+  request: WaitingRequest,
   node: ReadingNode,
   freshness: Freshness,
 ): Promise<void> {
-  const { min, waitMs, isSure } = freshness;
-  const disconnect = new AbortController();
-  const removeListener = requester.onGone(() => disconnect.abort(new ClientGoneError()));
-  try {
-    if (min !== undefined) await node.reads.waitFor(min, waitMs, disconnect.signal);
-    if (isSure) await node.step.untilSure(waitMs, disconnect.signal);
-  } finally {
-    removeListener();
-  }
-  disconnect.signal.throwIfAborted();
+  const { head, requester, grant } = request;
+  const { min, waitMs, level } = freshness;
+  await whileConnected(requester, async (signal) => {
+    if (min !== undefined) await node.reads.waitFor(min, waitMs, signal);
+    if (level === 'step') await node.step.untilSure(waitMs, signal);
+    if (request.isRead && mustBeCurrent(node, freshness)) {
+      request.readIndex = await node.current.untilCurrent(waitMs, signal);
+    }
+  });
   const current = head.checkAccess(requester.access());
   if (!current.includes(grant)) throw current.refusal('it lost other keys while the request waited');
+}
+
+/** @throws ClientGoneError if the client disconnects before `wait` has ended. */
+async function whileConnected(client: Client, wait: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  const disconnect = new AbortController();
+  const removeListener = client.onGone(() => disconnect.abort(new ClientGoneError()));
+  await wait(disconnect.signal).finally(removeListener);
+  disconnect.signal.throwIfAborted();
 }
 
 /**
@@ -85,7 +107,7 @@ async function waitUntilFresh(
  * here, and then the old one on another node.
  * @param lsn the LSN of that write, or undefined if the key is missing.
  * @returns undefined if no wait is needed.
- * @throws ShiplogError `not-in-step` for `read=step`, if this node may be missing acknowledged writes.
+ * @throws ShiplogError `not-in-step` unless the read accepts old data, if this node can't find that out.
  */
 export function untilEverywhere(
   request: WaitingRequest,
@@ -93,13 +115,21 @@ export function untilEverywhere(
   lsn: number | undefined,
   key: string | ByteRange,
 ): Promise<void> | undefined {
+  const { parameters } = request.head;
   const waiting = node.step.untilEverywhere(lsn, key);
+  if (mustBeCurrent(node, parameters)) {
+    const { doubt } = node.step;
+    const needsPrimary = doubt !== undefined && node.step.mayBeStale;
+    if (!needsPrimary) settleDoubt(request, request.earlierDoubt ?? doubt);
+    if (!needsPrimary && waiting === undefined) return undefined;
+    return untilConfirmed(request, node, node.step.dependsOnLsn(lsn, key), waiting);
+  }
   if (waiting !== undefined) {
     // The data is already read. It stays doubtful, even if the node gets into step during the wait.
     request.earlierDoubt ??= node.step.doubt;
     return waiting.then((doubt) => {
       request.earlierDoubt ??= doubt;
-      if (doubt !== undefined && request.head.parameters.isSure) throw node.step.notSure();
+      if (doubt !== undefined && parameters.level === 'step') throw node.step.notSure();
       verifyStep(request, node);
     });
   }
@@ -107,9 +137,25 @@ export function untilEverywhere(
   return undefined;
 }
 
+/** Ends `untilEverywhere` for a current read. A node that is not in step, or falls out of it, asks the primary. */
+async function untilConfirmed(
+  request: WaitingRequest,
+  node: ReadingNode,
+  dependsOnLsn: number,
+  waiting: Promise<StepDoubt | undefined> | undefined,
+): Promise<void> {
+  const shown = positionOf(node, dependsOnLsn);
+  if (waiting !== undefined && (await waiting) === undefined && node.step.doubt === undefined) return;
+  const { requester, readIndex, head } = request;
+  await whileConnected(requester, async (signal) => {
+    const doubt = await node.current.untilEverywhere(shown, readIndex, head.parameters.waitMs, signal);
+    settleDoubt(request, request.earlierDoubt ?? doubt);
+  });
+}
+
 /** Returns false if an automatic failover could discard a write that reads on this node see. */
-export function isReplicated(node: ReadingNode): boolean {
-  const { replicatedLsn } = node.step;
+export function isReplicated(request: WaitingRequest, node: ReadingNode): boolean {
+  const replicatedLsn = replicatedLsnOf(request, node);
   return replicatedLsn === Number.POSITIVE_INFINITY || node.reads.visiblePosition().lsn <= replicatedLsn;
 }
 
@@ -123,7 +169,15 @@ export function replicatedPosition(
   node: ReadingNode,
   dependsOnLsn: number,
 ): Position {
-  const lsn = Math.max(node.step.replicatedLsn, dependsOnLsn, request.head.parameters.min?.lsn ?? 0);
+  const minLsn = request.head.parameters.min?.lsn ?? 0;
+  return positionOf(node, Math.max(replicatedLsnOf(request, node), dependsOnLsn, minLsn));
+}
+
+function replicatedLsnOf({ readIndex }: WaitingRequest, node: ReadingNode): number {
+  return readIndex?.position.lsn ?? node.step.replicatedLsn;
+}
+
+function positionOf(node: ReadingNode, lsn: number): Position {
   return node.reads.hotReads()?.history.positionOf(lsn) ?? node.reads.visiblePosition();
 }
 
@@ -132,7 +186,7 @@ export function replicatedPosition(
  * @throws ShiplogError `not-in-step` for `read=step`, if this node may be missing acknowledged writes.
  */
 export function verifyStep(request: WaitingRequest, node: ReadingNode): void {
-  if (!request.head.parameters.isSure) return;
+  if (request.head.parameters.level !== 'step') return;
   request.isVerified = node.step.isSure;
   if (!request.isVerified) throw node.step.notSure();
 }

@@ -6,6 +6,7 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { FILL_HEADER, SEES_FILLS_HEADER } from '../../protocol/eviction-bound.ts';
 import { type Position, parsePosition } from '../../protocol/position.ts';
+import { READ_HEADER, type ReadLevel } from '../../protocol/read-level.ts';
 import type { WriteDurability } from '../../services/write-api.ts';
 import type { Query } from './query.ts';
 
@@ -13,8 +14,8 @@ export interface Freshness {
   /** The request waits until this node has reached this log position. */
   readonly min: Position | undefined;
   readonly waitMs: number;
-  /** True for `read=step`: the read must reflect every write that was acknowledged before it. */
-  readonly isSure: boolean;
+  /** It is undefined if the request leaves the choice to the node. */
+  readonly level: ReadLevel | undefined;
   /** True if a read on a replica has to show the fills that the primary has answered. */
   readonly seesFills: boolean;
 }
@@ -47,7 +48,7 @@ export function parametersOf(
   }
   const min = query.get('min') ?? minHeader;
   const ack = query.get('ack');
-  const isSure = query.matching('read', /^step$/, 'step') !== undefined;
+  const level = readLevelOf(query.get('read') ?? headers[READ_HEADER]);
   const fill = headers[FILL_HEADER];
   if (fill !== undefined && fill !== 'true') throw unexpectedText('Shiplog-Fill', String(fill), 'true');
   const seesFills = headers[SEES_FILLS_HEADER] === 'true';
@@ -55,8 +56,8 @@ export function parametersOf(
   return {
     min: typeof min === 'string' ? positionOf('min', min) : undefined,
     waitMs: query.durationMs('wait', LIMITS.requestWaitMsMax) ?? LIMITS.positionWaitMs,
-    isSure,
-    seesFills: seesFills || isSure,
+    level,
+    seesFills: seesFills || level === 'step',
     durability: {
       ...(ack !== undefined && { ack: levelOf(ack) }),
       ...(timeoutMs !== undefined && { timeoutMs }),
@@ -82,7 +83,7 @@ function unknownParameter(name: string): ShiplogError {
   if (WRITE_PARAMETERS.includes(name)) {
     return new ShiplogError(
       'unknown-parameter',
-      `the parameter ${name} is for writes; reads take min, wait and read=step`,
+      `the parameter ${name} is for writes; reads take min, wait and read`,
     );
   }
   if (name === 'read') {
@@ -105,6 +106,11 @@ export function positionOf(name: string, text: string): Position {
     throw unexpectedText(name, text, 'a position as answers carry it, like 1.c04d-42');
   }
   return position;
+}
+
+function readLevelOf(text: string | string[] | undefined): ReadLevel | undefined {
+  if (text === undefined || text === 'any' || text === 'current' || text === 'step') return text;
+  throw unexpectedText('read', String(text), 'any, current or step');
 }
 
 function levelOf(text: string): NonNullable<WriteDurability['ack']> {

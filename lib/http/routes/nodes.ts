@@ -29,7 +29,7 @@ async function serveSnapshot(ctx: HttpContext, options: RouteOptions): Promise<v
   await untilPrefixShown(request, node, '');
   verifyStep(request, node);
   // With `read=step`, the snapshot must hold every acknowledged write.
-  const min = freshness.isSure ? node.reads.visiblePosition() : freshness.min;
+  const min = freshness.level === 'step' ? node.reads.visiblePosition() : freshness.min;
   await serveTransport(ctx, options, (request) => node.peers.serveSnapshot(request, min));
 }
 

@@ -35,8 +35,11 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   ctx.set(DATA_HEADERS);
   const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
   const request = stampedRequestOf(ctx, node);
-  await untilPrefixShown(request, node, '', asked.freshness);
-  request.isVerified = asked.freshness.isSure;
+  // Only the initial rows can be stale. Changes come in order from any node, and an EventSource that is refused
+  // when it reconnects closes for good.
+  const level = asked.freshness.level ?? (asked.start === 'initial' ? undefined : 'any');
+  await untilPrefixShown(request, node, '', { ...asked.freshness, level });
+  request.isVerified ||= level === 'step';
   const watch = await node.watches.open(asked, streams.open(res));
   const format = watchFormatOf(req.headers.accept);
   const hasArbiter = node.report.status().failover !== null;

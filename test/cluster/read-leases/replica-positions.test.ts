@@ -25,7 +25,7 @@ describe('a replica with a write that another holder lacks, when the primary die
   });
 
   it('answers reads of other keys with a position that the other holder has', async () => {
-    const calls = new StampedCalls(c.node, cluster.clock);
+    const calls = new StampedCalls(c.node, cluster.clock, { acceptsStale: true });
     const { lsn } = b.node.reads.visiblePosition();
     for (const isSure of [true, false]) {
       await cluster.until(() => c.node.step.isSure === isSure);

@@ -56,6 +56,7 @@ export const ALSO_COUNTED = [
   'calmOperations',
   'calmSuccesses',
   'judgedReads',
+  'confirmedReads',
   'heldReads',
   'heldWrites',
   'watchedBatches',

@@ -40,7 +40,7 @@ describe('replicas in step, in the simulation', () => {
       const { violations, counters } = await runSimulation({ seed, plan: { ...IN_STEP, operations: 600 } });
       expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
       expect(counters.judgedReads, 'reads of nodes in step').to.be.greaterThan(500);
-      for (const name of ['doubtfulReads', 'heldReads', 'heldWrites'] as const) {
+      for (const name of ['doubtfulReads', 'confirmedReads', 'heldReads', 'heldWrites'] as const) {
         expect(counters[name], name).to.be.greaterThan(0);
       }
     });

@@ -9,6 +9,7 @@ import { MIB } from '../../../lib/base/limits.ts';
 import type { CallRequest } from '../../../lib/client/calls/calls.ts';
 import { textOf } from '../../../lib/protocol/operation-codec.ts';
 import { type Position, parsePosition } from '../../../lib/protocol/position.ts';
+import { ACCEPTS_STALE } from '../../../lib/protocol/read-level.ts';
 import type { Clock } from '../../../lib/env/time/clock.ts';
 import { AccessGuard } from '../../../lib/http/access/access-guard.ts';
 import { POSITION_HEADER, STEP_HEADER } from '../../../lib/http/answer/data-answer.ts';
@@ -54,9 +55,11 @@ const CLIENT: Client = { isGone: false, onGone: () => () => {}, access: () => OP
 export class StampedCalls {
   readonly #node: Node;
   readonly #calls: DataCalls;
+  readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(node: Node, clock: Clock) {
+  constructor(node: Node, clock: Clock, { acceptsStale = false } = {}) {
     this.#node = node;
+    this.#headers = acceptsStale ? ACCEPTS_STALE : {};
     this.#calls = new DataCalls({
       node,
       extension: redisCalls(RedisSupport.of(node)),
@@ -163,7 +166,7 @@ export class StampedCalls {
 
   async export(key: string): Promise<StampedAnswer> {
     const node = this.#node;
-    const request = requestOf('GET', '/export');
+    const request = requestOf('GET', '/export', this.#headers);
     await untilShown(request, node, request.head.parameters);
     const table = await node.reads.exportTable(key);
     try {
@@ -180,7 +183,7 @@ export class StampedCalls {
   /** Reads the initial rows of a watch, up to its first position. */
   async watch(key: string): Promise<StampedAnswer> {
     const node = this.#node;
-    const request = requestOf('GET', '/watch');
+    const request = requestOf('GET', '/watch', this.#headers);
     await untilShown(request, node, request.head.parameters);
     const leaving = new AbortController();
     try {
@@ -229,7 +232,7 @@ export class StampedCalls {
     body = '',
     accept = 'text/plain',
   ): Promise<HttpAnswer> {
-    const answer = await this.#answerTo(method, target, body, { accept });
+    const answer = await this.#answerTo(method, target, body, { ...this.#headers, accept });
     if (!expected.includes(answer.status)) throw new Error(`${method} ${target}: ${answer.body}`);
     return answer;
   }
@@ -262,8 +265,8 @@ export class StampedCalls {
   }
 }
 
-function requestOf(method: string, path: string): WaitingRequest {
-  const head = new RequestHead(method, { methods: [method], path, scope: 'open' }, '', {});
+function requestOf(method: string, path: string, headers = {}): WaitingRequest {
+  const head = new RequestHead(method, { methods: [method], path, scope: 'open' }, '', headers);
   const grant = head.checkAccess(OPEN_ACCESS);
   return {
     head,

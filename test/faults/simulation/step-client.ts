@@ -1,7 +1,8 @@
 /**
  * A client that writes growing numbers to a key of its own through the primary, and reads the key on any
- * node during and after each write. It uses every kind of call. An answer without `Shiplog-Step` has to show
- * all that was acknowledged or read without that stamp before. Runs in worlds without other clients.
+ * node during and after each write. It uses every kind of call. A plain read, and any answer without
+ * `Shiplog-Step`, has to show all that was acknowledged or read without that stamp before. Runs in worlds without
+ * other clients.
  */
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { LEASE_MS } from '../../../lib/cluster/read-leases/step-lease.ts';
@@ -15,6 +16,8 @@ const READS_MAX = 4;
 const TIMEOUT_MS = 3_000;
 /** Most calls are plain gets and sets: they are quick enough to fall into the gaps between two nodes. */
 const OTHER_CALLS_SHARE = 0.2;
+/** These reads never wait for a primary, so they keep probing the leases while the others are held up. */
+const ANY_READS_SHARE = 0.7;
 const DELETIONS_SHARE = 0.05;
 
 export class StepClient {
@@ -93,12 +96,17 @@ export class StepClient {
     const machine = this.#random.pick(world.machines);
     const name = this.#random.chance(OTHER_CALLS_SHARE) ? this.#random.pick(READ_CALLS) : 'get';
     const known = this.#known;
-    const answer = await this.#call(machine, async (calls) => {
+    const acceptsStale = this.#random.chance(ANY_READS_SHARE);
+    const rivalEpochs = this.#epochsOfReplacedPrimaries();
+    const read = async (calls: StampedCalls): Promise<StampedAnswer> => {
       const startMs = world.clock.monotonicMs();
-      const read = await calls[name](this.#key);
+      const wasInDoubt = machine.node!.step.mayBeStale;
+      const found = await calls[name](this.#key);
       if (name === 'get' && world.clock.monotonicMs() > startMs) world.counters.heldReads += 1;
-      return read;
-    });
+      if (wasInDoubt && !acceptsStale) world.counters.confirmedReads += 1;
+      return found;
+    };
+    const answer = await this.#call(machine, read, acceptsStale);
     if (answer === undefined) return undefined;
     // A refusal names the node's present position, not that of the value which it rests on.
     const judged = name === 'refusedIncrement' ? undefined : answer;
@@ -106,6 +114,11 @@ export class StepClient {
     if (answer.stamp !== undefined) {
       world.counters.doubtfulReads += 1;
       if (name === 'getInStep') world.violate('stamped-in-step', `${what} is stamped ${answer.stamp}`);
+      const mayBeStale =
+        acceptsStale || judged === undefined || rivalEpochs.includes(answer.position.epochNumber);
+      if (answer.value < known && !mayBeStale && !this.#wasForced) {
+        world.violate('stale-read', `the plain ${what} shows ${answer.value}, after ${known} was known`);
+      }
       return judged;
     }
     world.counters.judgedReads += 1;
@@ -117,6 +130,18 @@ export class StepClient {
     }
     this.#known = Math.max(this.#known, answer.value);
     return judged;
+  }
+
+  /**
+   * These worlds have no arbiter, so a primary goes on beside the node that an operator has promoted in its place.
+   * It and its replicas can only warn.
+   */
+  #epochsOfReplacedPrimaries(): readonly number[] {
+    const statuses = this.#world.machines.flatMap(({ node }) => node?.report.status() ?? []);
+    const latest = Math.max(...statuses.map(({ epoch }) => epoch?.number ?? 0));
+    return statuses.flatMap(({ role, epoch }) =>
+      role === 'primary' && epoch!.number < latest ? epoch!.number : [],
+    );
   }
 
   /** A read that names the position of a write, or a later one of its epoch, has to show that write. */
@@ -162,11 +187,12 @@ export class StepClient {
   async #call<Value>(
     machine: SimulatedMachine,
     work: (calls: StampedCalls) => Promise<Value>,
+    acceptsStale = false,
   ): Promise<Value | undefined> {
     const { clock } = this.#world;
     const outcome = await this.#connection.call(
       machine,
-      (node) => work(new StampedCalls(node, clock)),
+      (node) => work(new StampedCalls(node, clock, { acceptsStale })),
       TIMEOUT_MS,
     );
     return outcome.kind === 'answered' ? outcome.value : undefined;

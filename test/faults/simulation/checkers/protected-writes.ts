@@ -2,8 +2,8 @@
  * Check 10, for clusters with an arbiter. A write is *protected* if it was acknowledged at `step` or more.
  *
  * - Every protected write is in the surviving log, even if no replica had confirmed it.
- * - Protected writes and the reads without a `Shiplog-Step` header are linearizable, on whichever nodes and
- *   in whichever epochs they ran. Any other write may take effect at any time after it began, or never.
+ * - Protected writes, plain reads, and other reads without a `Shiplog-Step` header are linearizable, on
+ *   whichever nodes and in whichever epochs they ran. Any other write may take effect at any time after it began, or never.
  * - The position that such a read gives out is in the surviving log.
  * - A delete that found nothing at `step` or more is linearizable too, as a read.
  *

@@ -1,6 +1,6 @@
 /**
  * A client that reads the keys of the other clients on any node, through the product's `DataCalls`. It keeps
- * the answers that have no `Shiplog-Step` header, because those claim to be linearizable.
+ * the answers that claim to be linearizable: those to plain reads, and those to `read=any` without `Shiplog-Step`.
  */
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
@@ -12,6 +12,7 @@ import { PROBE_KEY, type World } from '../world.ts';
 const TIMEOUTS_MS = [100, 100, 1_000] as const;
 const THINK_MS_MAX = 160;
 const PROBE_KEY_SHARE = 0.3;
+const ANY_READS_SHARE = 0.5;
 
 export class StampedReader {
   readonly readsInStep: ReadRecord[] = [];
@@ -39,11 +40,12 @@ export class StampedReader {
     const machine = this.#random.pick(machines);
     // A drill writes its key on a new primary at the earliest moment, when a stale read is most likely.
     const key = this.#random.chance(PROBE_KEY_SHARE) ? PROBE_KEY : `k${this.#random.below(plan.keyCount)}`;
+    const acceptsStale = this.#random.chance(ANY_READS_SHARE);
     const id = this.#world.nextRecordId();
     const invokedAt = trace.event(this.#name, `read #${id} ${key} at ${machine.name}`);
     const outcome = await this.#connection.call(
       machine,
-      (node) => new StampedCalls(node, clock).getText(key),
+      (node) => new StampedCalls(node, clock, { acceptsStale }).getText(key),
       this.#random.pick(TIMEOUTS_MS),
     );
     if (outcome.kind !== 'answered') return;
@@ -52,7 +54,7 @@ export class StampedReader {
       this.#name,
       `read #${id} ${value?.replace(/\.+$/, '') ?? 'nothing'}, ${stamp ?? 'in step'}`,
     );
-    if (stamp !== undefined) {
+    if (acceptsStale && stamp !== undefined) {
       counters.doubtfulReads += 1;
       return;
     }
