@@ -39,7 +39,10 @@ tokens:
   existingSecret: ''
 
 tls:
-  # A Secret with tls.crt, tls.key and ca.crt. With it, the nodes speak HTTPS. Decide before the first install.
+  # Whether the nodes speak HTTPS. By default a new install does, and an upgrade changes nothing.
+  enabled: null
+  # A Secret with tls.crt, tls.key and ca.crt. Without one, the chart makes a certificate, and keeps it in NAME-tls.
+  # Argo CD and `helm template` need one, because they would make a new certificate each time.
   existingSecret: ''
 
 archive:
@@ -49,6 +52,8 @@ archive:
   existingSecret: ''
   # A Secret whose key "keys" is a key file. With it, the nodes encrypt the archive, which is lost without that file.
   keySecret: ''
+  # An archive needs keySecret, unless this is true. Anyone who can read a plain archive has all data.
+  plain: false
 
 # Gateways for Redis clients, behind the Service NAME-redis. Their token is the key "client-write" of the tokens' Secret.
 redis:
@@ -58,7 +63,9 @@ redis:
     # A Secret with the key "password". Without one, the token is also the password.
     existingSecret: ''
   tls:
-    # A Secret with tls.crt and tls.key for the name of that Service. Clients then connect with rediss://.
+    # Whether clients connect with rediss://. By default they do for new gateways, and an upgrade changes nothing.
+    enabled: null
+    # A Secret with tls.crt and tls.key for the name of that Service. Without one, the chart makes NAME-redis-tls.
     existingSecret: ''
   # The memory budget for commands and replies. They can take 1.5 times this amount. A container's memory limit also has
   # to leave room for Node.js and its garbage.
@@ -103,8 +110,9 @@ livenessProbe: {}
 readinessProbe: {}
 
 # "required" gives each pod a machine of its own, and leaves a pod pending if there is none.
-# "preferred" lets pods share a machine then.
-antiAffinity: preferred
+# "preferred" lets pods share a machine then, which suits a trial.
+# By default a new install has "required", and an upgrade changes nothing.
+antiAffinity: ''
 nodeAffinity: {}
 nodeSelector: {}
 tolerations: []

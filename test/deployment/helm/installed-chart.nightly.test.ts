@@ -1,19 +1,27 @@
 /**
  * Installs the chart into a Kubernetes cluster, and disturbs its pods while a client writes through the
- * Service. The tests share one installation, and each leaves it with all pods ready.
+ * Service. The tests of a group share one installation, and each leaves it with all pods ready.
  */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { get as plainGet, type IncomingMessage } from 'node:http';
+import { get as secureGet } from 'node:https';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import type { StatusDocument } from '../../../lib/client/admin/status-document.ts';
-import { connect } from '../../../lib/client/index.ts';
 import { rejectionOf } from '../../env/rejection.ts';
-import { requires } from '../../support/requires.ts';
+import { isInHistory } from '../../support/previous-version.ts';
+import { requires, skipNaming } from '../../support/requires.ts';
 import { CHECKOUT_IMAGE } from './checkout-image.ts';
 import type { KeyValues, Pod } from './cluster/api-objects.ts';
 import { CLUSTER_REQUIREMENTS, KubernetesCluster } from './cluster/kubernetes-cluster.ts';
 import { ServiceWriter } from './service-writer.ts';
 
 const CHART = join(import.meta.dirname, '../../../config/helm/shiplog');
+/** The last release whose chart has neither TLS nor separate machines by default. */
+const PLAIN_RELEASE = { version: '1.2.0', commit: '94bfe758' };
 const NAMESPACE = 'apps';
 const RELEASE = 'shop';
 /** The release's StatefulSet, Service, service account and Lease have this name. */
@@ -22,7 +30,7 @@ const POD_COUNT = 3;
 /** Shorter delays save time, and give the nodes less room than the defaults do. */
 const SHORT_DELAYS = '--set=minReadySeconds=0,shutdownDelaySeconds=1';
 const WRITES_PER_STEP = 10;
-const STATUS_TIMEOUT_MS = 10_000;
+const READ_TIMEOUT_MS = 10_000;
 
 describe('the Helm chart, installed in Kubernetes', function () {
   // After one failure, each later test would only wait in vain for ready pods.
@@ -30,18 +38,11 @@ describe('the Helm chart, installed in Kubernetes', function () {
 
   let cluster: KubernetesCluster;
   let tokens: Record<string, string>;
+  let ca: string | undefined;
   let writer: ServiceWriter;
 
-  before(async function () {
+  before(function () {
     requires(this, ...CLUSTER_REQUIREMENTS);
-    cluster = await KubernetesCluster.start(NAMESPACE, CHECKOUT_IMAGE);
-    await cluster.helm('install', RELEASE, CHART, SHORT_DELAYS);
-    tokens = await readTokens();
-    writer = new ServiceWriter({
-      host: `${NAME}.${NAMESPACE}`,
-      backends: () => cluster.kubelet.backendsOf(NAME),
-      token: tokens['client-write']!,
-    });
   });
   afterEach(async function () {
     if (this.currentTest?.state !== 'failed') return;
@@ -49,84 +50,151 @@ describe('the Helm chart, installed in Kubernetes', function () {
       `${await cluster.describe()}\n--- last failed writes\n${writer.failures.slice(-5).join('\n')}`,
     );
   });
-  after(async () => {
+
+  describe('with its default values', () => {
+    before(async () => {
+      await install(CHART);
+      ca = await readCa();
+    });
+    after(close);
+
+    it('passes helm lint', async () => {
+      expect(await cluster.helm('lint', '--strict', CHART)).to.include('0 chart(s) failed');
+    });
+
+    it('founds one cluster from pods that start at once, with a Lease as its arbiter', async () => {
+      const { status } = await whenSettled();
+      expect(status.failover!.arbiter).to.equal(`kubernetes://${NAMESPACE}/${NAME}`);
+      const path = `/apis/coordination.k8s.io/v1/namespaces/${NAMESPACE}/leases/${NAME}`;
+      expect(JSON.stringify(await cluster.api.request('GET', path))).to.include(status.nodeId);
+      await expectNoLostWrite();
+    });
+
+    it('runs in a namespace that refuses its pods without their security context', async () => {
+      const [pod] = await cluster.pods();
+      const unrestricted = {
+        metadata: { name: 'unrestricted' },
+        spec: { ...pod!.spec, securityContext: {} },
+      };
+      const refusal = await rejectionOf(cluster.request('POST', 'pods?dryRun=All', unrestricted));
+      expect(refusal.message).to.match(/violates PodSecurity .*restricted/);
+    });
+
+    it('lets its service account change its own Lease, but no other, and read no Secret', async () => {
+      const leases = { group: 'coordination.k8s.io', resource: 'leases' };
+      expect(await isAllowed({ ...leases, verb: 'update', name: NAME })).to.equal(true);
+      expect(await isAllowed({ ...leases, verb: 'update', name: 'other' })).to.equal(false);
+      expect(await isAllowed({ resource: 'secrets', verb: 'get', name: `${NAME}-tokens` })).to.equal(false);
+    });
+
+    it('fails over when the primary is killed, takes it back, and loses no write', async () => {
+      const before = await whenSettled();
+      const worker = cluster.kubelet.workerOf(before.pod);
+      await worker.crash();
+      await moreWrites();
+      await worker.start();
+
+      const after = await whenSettled();
+      expect(after.status.name).not.to.equal(before.status.name);
+      await expectNoLostWrite();
+    });
+
+    it('replaces every pod in an upgrade, keeps the tokens and the CA, and loses no write', async () => {
+      await whenSettled();
+      const oldPods = await cluster.pods();
+      await cluster.helm('upgrade', RELEASE, CHART, SHORT_DELAYS, '--set=config.ackMinimum=step');
+
+      await whenSettled(oldPods);
+      expect(await readSecret('tokens')).to.deep.equal(tokens);
+      expect(await readCa()).to.equal(ca);
+      await expectNoLostWrite();
+    });
+
+    it("lets a drain evict the primary's pod, but no second one meanwhile, and loses no write", async () => {
+      const { pod } = await whenSettled();
+      const other = (await cluster.pods()).find(({ metadata }) => metadata.uid !== pod.metadata.uid)!;
+      // The budget learns of ready pods a moment later, so this repeats the eviction as `kubectl drain` does.
+      await cluster.eventually(() => evict(pod));
+      expect((await rejectionOf(evict(other))).message).to.include("violate the pod's disruption budget");
+
+      const after = await whenSettled([pod]);
+      expect(after.status.name).not.to.equal(pod.metadata.name);
+      await expectNoLostWrite();
+    });
+
+    it('has the first pod join, and found no cluster, when it has lost its volume', async () => {
+      const { status } = await whenSettled();
+      const [first] = await cluster.pods();
+      const { nodeId } = await statusOf(first!);
+      await cluster.request('DELETE', `persistentvolumeclaims/data-${NAME}-0`);
+      await cluster.request('DELETE', `pods/${NAME}-0`);
+
+      await whenSettled([first!]);
+      const returned = await statusOf((await cluster.pods())[0]!);
+      expect(returned.nodeId).not.to.equal(nodeId);
+      expect(returned.clusterId).to.equal(status.clusterId);
+      await expectNoLostWrite();
+    });
+  });
+
+  describe(`as release ${PLAIN_RELEASE.version} has installed it`, () => {
+    const GATEWAYS = '--set=redis.enabled=true';
+    const specOf = async (resource: string): Promise<string> => {
+      const path = `/apis/apps/v1/namespaces/${NAMESPACE}/${resource}`;
+      return JSON.stringify((await cluster.api.request<{ spec: object }>('GET', path)).spec);
+    };
+
+    before(async function () {
+      if (!isInHistory(PLAIN_RELEASE)) skipNaming(this, `needs the commit ${PLAIN_RELEASE.commit}`);
+      const directory = mkdtempSync(join(tmpdir(), 'shiplog-chart-'));
+      const archive = execFileSync('git', ['-C', CHART, 'archive', PLAIN_RELEASE.commit, '.']);
+      execFileSync('tar', ['-x', '-C', directory], { input: archive });
+      ca = undefined;
+      await install(directory, GATEWAYS).finally(() => rmSync(directory, { recursive: true }));
+    });
+    after(close);
+
+    it('keeps clear text and shared machines through upgrades, says so, and loses no write', async () => {
+      await whenSettled();
+      const oldPods = await cluster.pods();
+      for (const flags of [['--reuse-values'], ['--reset-then-reuse-values'], [SHORT_DELAYS, GATEWAYS]]) {
+        const notes = await cluster.helm('upgrade', RELEASE, CHART, ...flags, '--set=config.ackMinimum=step');
+        expect(notes).to.include('To turn TLS on').and.include('set antiAffinity=required');
+        expect(await specOf(`statefulsets/${NAME}`)).not.to.match(/https:|requiredDuringScheduling/);
+        expect(await specOf(`deployments/${NAME}-redis`)).not.to.include('--cert-file');
+      }
+      await whenSettled(oldPods);
+      await expectNoLostWrite();
+    });
+
+    it('turns TLS on with a restart of all pods, keeps it on, and loses no write', async () => {
+      const oldPods = await cluster.pods();
+      await cluster.helm('upgrade', RELEASE, CHART, '--reuse-values', '--set=tls.enabled=true');
+      await cluster.request('DELETE', 'pods');
+      ca = await readCa();
+      await whenSettled(oldPods);
+      await expectNoLostWrite();
+      await cluster.helm('upgrade', RELEASE, CHART, SHORT_DELAYS);
+      expect(await specOf(`statefulsets/${NAME}`)).to.include('https:');
+    });
+  });
+
+  async function install(chart: string, ...flags: readonly string[]): Promise<void> {
+    cluster = await KubernetesCluster.start(NAMESPACE, CHECKOUT_IMAGE);
+    await cluster.helm('install', RELEASE, chart, SHORT_DELAYS, ...flags);
+    tokens = await readSecret('tokens');
+    writer = new ServiceWriter({
+      host: `${NAME}.${NAMESPACE}`,
+      backends: () => cluster.kubelet.backendsOf(NAME),
+      token: tokens['client-write']!,
+      ca: () => ca,
+    });
+  }
+
+  async function close(): Promise<void> {
     await writer?.stop();
     await cluster?.close();
-  });
-
-  it('passes helm lint', async () => {
-    expect(await cluster.helm('lint', '--strict', CHART)).to.include('0 chart(s) failed');
-  });
-
-  it('founds one cluster from pods that start at once, with a Lease as its arbiter', async () => {
-    const { status } = await whenSettled();
-    expect(status.failover!.arbiter).to.equal(`kubernetes://${NAMESPACE}/${NAME}`);
-    const path = `/apis/coordination.k8s.io/v1/namespaces/${NAMESPACE}/leases/${NAME}`;
-    expect(JSON.stringify(await cluster.api.request('GET', path))).to.include(status.nodeId);
-    await expectNoLostWrite();
-  });
-
-  it('runs in a namespace that refuses its pods without their security context', async () => {
-    const [pod] = await cluster.pods();
-    const unrestricted = { metadata: { name: 'unrestricted' }, spec: { ...pod!.spec, securityContext: {} } };
-    const refusal = await rejectionOf(cluster.request('POST', 'pods?dryRun=All', unrestricted));
-    expect(refusal.message).to.match(/violates PodSecurity .*restricted/);
-  });
-
-  it('lets its service account change its own Lease, but no other, and read no Secret', async () => {
-    const leases = { group: 'coordination.k8s.io', resource: 'leases' };
-    expect(await isAllowed({ ...leases, verb: 'update', name: NAME })).to.equal(true);
-    expect(await isAllowed({ ...leases, verb: 'update', name: 'other' })).to.equal(false);
-    expect(await isAllowed({ resource: 'secrets', verb: 'get', name: `${NAME}-tokens` })).to.equal(false);
-  });
-
-  it('fails over when the primary is killed, takes it back, and loses no write', async () => {
-    const before = await whenSettled();
-    const worker = cluster.kubelet.workerOf(before.pod);
-    await worker.crash();
-    await moreWrites();
-    await worker.start();
-
-    const after = await whenSettled();
-    expect(after.status.name).not.to.equal(before.status.name);
-    await expectNoLostWrite();
-  });
-
-  it('replaces every pod in an upgrade, keeps the tokens, and loses no write', async () => {
-    await whenSettled();
-    const oldPods = await cluster.pods();
-    await cluster.helm('upgrade', RELEASE, CHART, SHORT_DELAYS, '--set=config.ackMinimum=step');
-
-    await whenSettled(oldPods);
-    expect(await readTokens()).to.deep.equal(tokens);
-    await expectNoLostWrite();
-  });
-
-  it("lets a drain evict the primary's pod, but no second one meanwhile, and loses no write", async () => {
-    const { pod } = await whenSettled();
-    const other = (await cluster.pods()).find(({ metadata }) => metadata.uid !== pod.metadata.uid)!;
-    // The budget learns of ready pods a moment later, so this repeats the eviction as `kubectl drain` does.
-    await cluster.eventually(() => evict(pod));
-    expect((await rejectionOf(evict(other))).message).to.include("violate the pod's disruption budget");
-
-    const after = await whenSettled([pod]);
-    expect(after.status.name).not.to.equal(pod.metadata.name);
-    await expectNoLostWrite();
-  });
-
-  it('has the first pod join, and found no cluster, when it has lost its volume', async () => {
-    const { status } = await whenSettled();
-    const [first] = await cluster.pods();
-    const { nodeId } = await statusOf(first!);
-    await cluster.request('DELETE', `persistentvolumeclaims/data-${NAME}-0`);
-    await cluster.request('DELETE', `pods/${NAME}-0`);
-
-    await whenSettled([first!]);
-    const returned = await statusOf((await cluster.pods())[0]!);
-    expect(returned.nodeId).not.to.equal(nodeId);
-    expect(returned.clusterId).to.equal(status.clusterId);
-    await expectNoLostWrite();
-  });
+  }
 
   /** Waits until the `replaced` pods are gone, and all pods are ready and holders. Returns the primary. */
   function whenSettled(replaced: readonly Pod[] = []): Promise<{ pod: Pod; status: StatusDocument }> {
@@ -156,9 +224,9 @@ describe('the Helm chart, installed in Kubernetes', function () {
     for (const pod of await cluster.pods()) {
       // A replica that a busy machine has held up may still have to catch up. A lost write never appears.
       await cluster.eventually(async () => {
-        const stored = new Map<string, string>();
-        const client = connect(urlOf(pod), { token: tokens['client-read']! });
-        for await (const { key, value } of client.list()) stored.set(key, value);
+        const lines = (await read(pod, '/export', 'client-read')).trim().split('\n');
+        const entries = lines.map((line) => JSON.parse(line) as { key?: string; value?: string });
+        const stored = new Map(entries.map(({ key, value }) => [key, value]));
         const lost = acknowledged.filter(([key, value]) => stored.get(key) !== value);
         expect(lost, `writes that ${pod.metadata.name} lacks`).to.deep.equal([]);
       });
@@ -166,15 +234,33 @@ describe('the Helm chart, installed in Kubernetes', function () {
   }
 
   async function statusOf(pod: Pod): Promise<StatusDocument> {
-    const response = await fetch(`${urlOf(pod)}/status`, {
-      headers: { authorization: `Bearer ${tokens['monitor']}` },
-      signal: AbortSignal.timeout(STATUS_TIMEOUT_MS),
-    });
-    return (await response.json()) as StatusDocument;
+    return JSON.parse(await read(pod, '/status', 'monitor')) as StatusDocument;
   }
 
-  async function readTokens(): Promise<Record<string, string>> {
-    const { data } = await cluster.request<KeyValues>('GET', `secrets/${NAME}-tokens`);
+  /** This process can't resolve a pod's name, so it connects to the address, and checks the certificate for the name. */
+  async function read({ metadata, spec, status }: Pod, path: string, scope: string): Promise<string> {
+    const options = {
+      host: status.podIP,
+      port: spec.containers[0]!.ports![0]!.containerPort,
+      path,
+      ca,
+      servername: `${metadata.name}.${NAME}-headless.${NAMESPACE}.svc.cluster.local`,
+      headers: { authorization: `Bearer ${tokens[scope]}` },
+      agent: false,
+      signal: AbortSignal.timeout(READ_TIMEOUT_MS),
+    };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      (ca === undefined ? plainGet : secureGet)(options, resolve).on('error', reject);
+    });
+    return text(response);
+  }
+
+  async function readCa(): Promise<string> {
+    return (await readSecret('tls'))['ca.crt']!;
+  }
+
+  async function readSecret(suffix: string): Promise<Record<string, string>> {
+    const { data } = await cluster.request<KeyValues>('GET', `secrets/${NAME}-${suffix}`);
     return Object.fromEntries(Object.entries(data).map(([key, base64]) => [key, atob(base64)]));
   }
 
@@ -196,8 +282,4 @@ describe('the Helm chart, installed in Kubernetes', function () {
 
 function isReady({ status }: Pod): boolean {
   return status.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') ?? false;
-}
-
-function urlOf({ spec, status }: Pod): string {
-  return `http://${status.podIP}:${spec.containers[0]!.ports![0]!.containerPort}`;
 }

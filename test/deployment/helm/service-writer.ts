@@ -1,5 +1,6 @@
 /** An application that keeps writing new keys through a Service, and remembers which were acknowledged. */
-import { type IncomingMessage, request } from 'node:http';
+import { type IncomingMessage, request as plainRequest } from 'node:http';
+import { request as secureRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -12,6 +13,8 @@ export interface ServiceWriterOptions {
   /** Returns the `ADDRESS:PORT` of each pod behind the Service. The writes go to them in turn. */
   readonly backends: () => readonly string[];
   readonly token: string;
+  /** Returns the nodes' CA, if they speak HTTPS. */
+  readonly ca: () => string | undefined;
 }
 
 export class ServiceWriter {
@@ -52,7 +55,10 @@ export class ServiceWriter {
     const { host, token } = this.#options;
     const backends = this.#options.backends();
     if (backends.length === 0) throw new Error('the Service has no ready pod');
-    const outgoing = request(`http://${backends[index % backends.length]}/set/${key}`, {
+    const ca = this.#options.ca();
+    const [request, scheme] = ca === undefined ? [plainRequest, 'http'] : [secureRequest, 'https'];
+    const outgoing = request(`${scheme}://${backends[index % backends.length]}/set/${key}`, {
+      ca,
       method: 'POST',
       headers: { host, authorization: `Bearer ${token}`, 'content-type': 'application/json' },
       agent: false,

@@ -1,5 +1,6 @@
 /** What the chart renders for its values. These tests need Helm, but no API server. */
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -38,6 +39,40 @@ describe("the chart's templates", () => {
       'shop-shiplog.prod.svc.cluster.local',
       'shop-shiplog-2.shop-shiplog-headless',
     ]);
+  });
+
+  it('give each pod a machine of its own, unless one value allows a trial', () => {
+    const rulesOf = (values: object): string => JSON.stringify(podOf(render(values)).spec);
+    expect(rulesOf({})).to.include('requiredDuringScheduling');
+    expect(rulesOf({ antiAffinity: 'preferred' })).not.to.include('requiredDuringScheduling');
+  });
+
+  it('make certificates for the nodes and the gateways, also for pods that are added later', () => {
+    const manifests = render({ redis: { enabled: true }, allowedHosts: ['shop.example.com', '10.0.0.7'] });
+    const certificateIn = (name: string): X509Certificate => {
+      const { data } = manifests.find(({ metadata }) => metadata.name === name)!;
+      const [ca, own] = ['ca.crt', 'tls.crt'].map((key) => new X509Certificate(atob(data![key]!)));
+      expect(own!.verify(ca!.publicKey)).to.equal(true);
+      return own!;
+    };
+    expect(configOfFirstPod(manifests).advertise).to.match(/^https:/);
+    const nodes = certificateIn('shop-shiplog-tls');
+    const pod = 'shop-shiplog-9.shop-shiplog-headless.prod.svc.cluster.local';
+    for (const host of [pod, 'shop-shiplog', 'shop-shiplog.prod', 'shop.example.com', 'localhost']) {
+      expect(nodes.checkHost(host), host).to.be.a('string');
+    }
+    expect(nodes.checkIP('10.0.0.7')).to.be.a('string');
+    expect(certificateIn('shop-shiplog-redis-tls').checkHost('shop-shiplog-redis')).to.be.a('string');
+    expect(JSON.stringify(find(manifests, 'Deployment')))
+      .to.include('--cert-file')
+      .and.include('--ca-file');
+  });
+
+  it('use neither TLS nor a key for the archive when told so', () => {
+    const tls = { enabled: false };
+    const archive = { url: 's3://backups/shop?region=eu-west-1', plain: true };
+    const manifests = render({ tls, archive, redis: { enabled: true, tls } });
+    expect(JSON.stringify(manifests)).not.to.match(/https:|tls\.crt|ARCHIVE_KEY_FILE/);
   });
 
   it('pass the bounds for eviction on, and restart no pod for them', () => {
@@ -111,7 +146,7 @@ describe("the chart's templates", () => {
   });
 
   it('make no tokens if a Secret is named', () => {
-    const manifests = render({ tokens: { existingSecret: 'mine' } });
+    const manifests = render({ tokens: { existingSecret: 'mine' }, tls: { existingSecret: 'pair' } });
     expect(find(manifests, 'Secret')).to.equal(undefined);
     expect(JSON.stringify(podOf(manifests))).to.contain('"secretName":"mine"');
   });
@@ -174,6 +209,10 @@ describe("the chart's templates", () => {
     [{ allowedHosts: ['*.example.com'] }, 'allowedHosts'],
     [{ archive: { url: 'backups/shop' } }, 'archive'],
     [{ archive: { keySecret: 'keys' } }, 'needs archive.url'],
+    [{ archive: { url: 'file:///backup' } }, 'set archive.keySecret, or accept that with archive.plain=true'],
+    [{ archive: { url: 'file:///backup', keySecret: 'keys', plain: true } }, 'does not go with a key'],
+    [{ tls: { existingSecret: 'pair', enabled: false } }, 'does not go with tls.enabled=false'],
+    [{ tokens: { existingSecret: 'mine' } }, 'set tls.existingSecret, or tls.enabled=false'],
     [{ config: { newCluster: true } }, 'config.newCluster is an option that the chart decides'],
   ] as const) {
     it(`refuse ${JSON.stringify(values)}`, () => {

@@ -53,9 +53,9 @@ describe('Kubernetes', function () {
 
     const refusal = await lab.type('kubectl run unrestricted --image=none --dry-run=server').catch(String);
     expect(refusal).to.match(/violates PodSecurity .*restricted/);
-    const [forward, readToken] = commandsWith('kubectl port-forward');
+    const [forward, ...write] = commandsWith('kubectl port-forward');
     await using _ = await forwardPort(forward!);
-    expect(await type(readToken!, ...commandsWith('--cacert'))).to.equal('OK');
+    expect(await type(...write)).to.equal('OK');
   });
 
   it('upgrades the previous release to this checkout', () =>
@@ -148,7 +148,7 @@ describe('Kubernetes', function () {
 
   /** Runs the manual's `helm install` with its values for production. */
   async function install(flags = ''): Promise<void> {
-    writeFileSync(join(lab.home, 'production.yaml'), blockWith('antiAffinity: required'));
+    writeFileSync(join(lab.home, 'production.yaml'), blockWith('persistence: {'));
     const values = `--values production.yaml --values '${LAB_VALUES}'`;
     await type(`${commandsWith('helm install')[0]} ${values} --timeout 15m ${flags}`);
   }
@@ -169,6 +169,7 @@ describe('Kubernetes', function () {
     await type(
       `cp '${certFile}' tls.crt && cp '${ca.certFile}' ca.crt`,
       ...commandsWith('generic shiplog-tls'),
+      ...commandsWith('generic shiplog-archive-keys'),
       commandsWith('generic shiplog-bucket')[0]!.replaceAll('…', () => accessKey.shift()!),
     );
     return ca.certificate;

@@ -14,20 +14,30 @@
 {{- if and .Values.archive.keySecret (not .Values.archive.url) -}}
   {{- fail "archive.keySecret needs archive.url" -}}
 {{- end -}}
+{{- $hasKey := or .Values.archive.keySecret .Values.config.archiveKeyFile -}}
+{{- if and $hasKey .Values.archive.plain -}}
+  {{- fail "archive.plain does not go with a key for the archive: remove one of them" -}}
+{{- else if and .Values.archive.url (not $hasKey) (not .Values.archive.plain) -}}
+  {{- fail "without a key, anyone who can read the archive has all data: set archive.keySecret, or accept that with archive.plain=true" -}}
+{{- end -}}
 {{- with .Values.archive.url -}}
   {{- $_ = set $options "archive" . -}}
 {{- end -}}
-{{- if .Values.tls.existingSecret -}}
+{{- if include "shiplog.tlsName" . -}}
   {{- $_ = set $options "certFile" "/etc/shiplog/tls/tls.crt" -}}
   {{- $_ = set $options "keyFile" "/etc/shiplog/tls/tls.key" -}}
 {{- end -}}
 {{- toJson $options -}}
 {{- end }}
 
-{{/*
-The options that list the pods, as JSON. A running node needs no restart for them, so scaling restarts no pod.
-A client may leave out any part of a name that the search domains of its pod supply.
-*/}}
+{{/* "required" or "preferred". Installed pods may share a machine, and an upgrade would leave them pending if it forbade that. */}}
+{{- define "shiplog.antiAffinity" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "shiplog.name" .) -}}
+{{- $preference := dig "spec" "template" "spec" "affinity" "podAntiAffinity" "preferredDuringSchedulingIgnoredDuringExecution" "" $installed -}}
+{{- .Values.antiAffinity | default (empty $preference | ternary "required" "preferred") -}}
+{{- end }}
+
+{{/* The options that list the pods, as JSON. A running node needs no restart for them, so scaling restarts no pod. */}}
 {{- define "shiplog.addresses" -}}
 {{- $name := include "shiplog.name" . -}}
 {{- $headless := include "shiplog.headlessName" . -}}
@@ -41,10 +51,7 @@ A client may leave out any part of a name that the search domains of its pod sup
 
 {{- $hosts := .Values.allowedHosts | default list -}}
 {{- range $shortName := $shortNames -}}
-  {{- $hosts = append $hosts $shortName -}}
-  {{- range $domain := list $.Release.Namespace (printf "%s.svc" $.Release.Namespace) (include "shiplog.domain" $) -}}
-    {{- $hosts = append $hosts (printf "%s.%s" $shortName $domain) -}}
-  {{- end -}}
+  {{- $hosts = concat $hosts (include "shiplog.hostNames" (list $ $shortName) | fromJsonArray) -}}
 {{- end -}}
 {{- dict "firstPrimary" (first $peers) "peers" $peers "allowedHosts" $hosts | toJson -}}
 {{- end }}

@@ -19,12 +19,22 @@
 {{- end }}
 
 {{- define "shiplog.scheme" -}}
-{{ if .Values.tls.existingSecret }}https{{ else }}http{{ end }}
+{{ if include "shiplog.tlsName" . }}https{{ else }}http{{ end }}
 {{- end }}
 
 {{/* The domain in which the namespace's Services have their names. */}}
 {{- define "shiplog.domain" -}}
 {{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/*
+The forms of a host's name, as JSON. A client may leave out any part that the search domains of its pod supply.
+The argument is a list of the root context and the shortest form.
+*/}}
+{{- define "shiplog.hostNames" -}}
+{{- $root := first . -}}
+{{- $inNamespace := printf "%s.%s" (last .) $root.Release.Namespace -}}
+{{- list (last .) $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.%s" (last .) (include "shiplog.domain" $root)) | toJson -}}
 {{- end }}
 
 {{/* The URL of one pod. The argument is a list of the root context and the pod's name. */}}

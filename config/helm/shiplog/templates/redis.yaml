@@ -2,7 +2,8 @@
 {{- /* These pods have another name than the nodes, so that the nodes' Services do not select them. */}}
 {{- $selector := dict "app.kubernetes.io/name" "shiplog-redis" "app.kubernetes.io/instance" .Release.Name }}
 {{- $passwordSecret := (.Values.redis.password).existingSecret }}
-{{- $tlsSecret := (.Values.redis.tls).existingSecret }}
+{{- $tlsSecret := include "shiplog.redisTlsName" . }}
+{{- $nodesTlsSecret := include "shiplog.tlsName" . }}
 {{- /* The gateway of releases 0.23 to 0.25 has no metrics, and image.tag may pin one of them. */}}
 {{- $hasMetrics := not (regexMatch "^v?0[.]2[345][.]" (toString .Values.image.tag)) }}
 {{- $urls := list }}
@@ -56,7 +57,7 @@ spec:
             - --cert-file=/etc/shiplog/tls.crt
             - --key-file=/etc/shiplog/tls.key
             {{- end }}
-            {{- if .Values.tls.existingSecret }}
+            {{- if $nodesTlsSecret }}
             - --ca-file=/etc/shiplog/ca.crt
             {{- end }}
           env:
@@ -107,7 +108,7 @@ spec:
                   name: {{ quote . }}
                   items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
               {{- end }}
-              {{- with .Values.tls.existingSecret }}
+              {{- with $nodesTlsSecret }}
               - secret:
                   name: {{ quote . }}
                   items: [{ key: ca.crt, path: ca.crt }]

@@ -23,12 +23,12 @@ spec:
         credentials:
           name: {{ include "shiplog.tokensName" . }}
           key: monitor
-      {{- if .Values.tls.existingSecret }}
+      {{- with include "shiplog.tlsName" . }}
       tlsConfig:
-        serverName: {{ include "shiplog.name" . }}.{{ include "shiplog.domain" . }}
+        serverName: {{ include "shiplog.name" $ }}.{{ include "shiplog.domain" $ }}
         ca:
           secret:
-            name: {{ .Values.tls.existingSecret }}
+            name: {{ quote . }}
             key: ca.crt
       {{- end }}
       relabelings:

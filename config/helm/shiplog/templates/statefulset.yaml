@@ -1,4 +1,5 @@
 {{- $name := include "shiplog.name" . -}}
+{{- $tlsName := include "shiplog.tlsName" . -}}
 {{- $probeScheme := include "shiplog.scheme" . | upper -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -104,7 +105,7 @@ spec:
               value: $(SHIPLOG_ADVERTISE)
             - name: SHIPLOG_TOKEN_FILE
               value: /etc/shiplog/tokens/tokens
-            {{- if .Values.tls.existingSecret }}
+            {{- if $tlsName }}
             - name: SHIPLOG_CA_FILE
               value: /etc/shiplog/tls/ca.crt
             {{- end }}
@@ -130,7 +131,7 @@ spec:
             - { name: tmp, mountPath: /tmp }
             - { name: config, mountPath: /etc/shiplog/config, readOnly: true }
             - { name: tokens, mountPath: /etc/shiplog/tokens, readOnly: true }
-            {{- if .Values.tls.existingSecret }}
+            {{- if $tlsName }}
             - { name: tls, mountPath: /etc/shiplog/tls, readOnly: true }
             {{- end }}
             {{- if .Values.archive.keySecret }}
@@ -150,7 +151,7 @@ spec:
             secretName: {{ include "shiplog.tokensName" . | quote }}
             items:
               - { key: tokens, path: tokens }
-        {{- with .Values.tls.existingSecret }}
+        {{- with $tlsName }}
         - name: tls
           secret:
             secretName: {{ quote . }}
@@ -167,7 +168,7 @@ spec:
         {{- end }}
       affinity:
         podAntiAffinity:
-          {{- if eq .Values.antiAffinity "required" }}
+          {{- if eq (include "shiplog.antiAffinity" .) "required" }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:

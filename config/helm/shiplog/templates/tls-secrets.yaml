@@ -1,0 +1,16 @@
+{{- $name := include "shiplog.name" . }}
+{{- $nodes := include "shiplog.tlsName" . }}
+{{- if and $nodes (not .Values.tls.existingSecret) }}
+{{- /* The wildcard also covers the pods that a later upgrade adds. */}}
+{{- $pods := include "shiplog.hostNames" (list . (printf "*.%s" (include "shiplog.headlessName" .))) | fromJsonArray }}
+{{- $hosts := concat (include "shiplog.hostNames" (list . $name) | fromJsonArray) $pods (.Values.allowedHosts | default list) }}
+---
+{{ include "shiplog.tlsSecret" (dict "root" . "path" "tls" "name" $nodes "hosts" $hosts) }}
+{{- end }}
+{{- if and (.Values.redis).enabled (not (.Values.redis.tls).existingSecret) }}
+{{- with include "shiplog.redisTlsName" . }}
+{{- $hosts := include "shiplog.hostNames" (list $ (printf "%s-redis" $name)) | fromJsonArray }}
+---
+{{ include "shiplog.tlsSecret" (dict "root" $ "path" "redis.tls" "name" . "hosts" $hosts) }}
+{{- end }}
+{{- end }}
