@@ -4,7 +4,7 @@
 #
 #   sh install-gateway.sh [--use-package | --uninstall]
 #
-# A later run reloads a new token, CA or list of nodes. It restarts the gateway for a newer package or unit.
+# A later run reloads a new token, password, CA or list of nodes. It restarts the gateway for a newer package or unit.
 # A run that fails undoes its changes.
 set -eu
 CDPATH='' cd -- "$(dirname -- "$0")"
@@ -18,7 +18,7 @@ case $* in
 esac
 unit=shiplog-redis
 target=/etc/shiplog-client
-files="ca.pem write.token urls redis.env $unit.service $unit.socket"
+files="ca.pem write.token redis.password urls redis.env $unit.service $unit.socket"
 socket_link=$units/sockets.target.wants/$unit.socket
 
 has_changed() {
@@ -69,6 +69,13 @@ omit_unused_credentials() {
   fi
 }
 
+warn_if_open() {
+  grep -qs SHIPLOG_NO_PASSWORD $no_password || return 0
+  echo "$unit has no password, so every user of this machine can read and delete its keys. To close it, let your" \
+    "applications send the password in $target/redis.password, and run" \
+    "'rm $no_password && systemctl daemon-reload && systemctl restart $unit'." >&2
+}
+
 stop_socket() {
   has_stopped_socket=yes
   systemctl stop $unit.socket
@@ -111,6 +118,7 @@ if systemctl is-active --quiet $unit && ! has_stray_socket; then
   if ! runs_other_program && ! has_changed $unit.service && ! has_changed $unit.socket; then
     if [ -z "$changed" ]; then
       echo "$unit is up to date."
+      warn_if_open
       exit
     elif can_reload; then
       check_token
@@ -119,13 +127,14 @@ if systemctl is-active --quiet $unit && ! has_stray_socket; then
       systemctl reload $unit || fail "$unit has refused its files: see 'journalctl -u $unit'"
       end_trial
       echo "$unit has reloaded its files."
+      warn_if_open
       exit
     fi
   fi
 fi
 begin_trial "$(recovery_after_stop)" $target/$unit.service $units/$unit.service $units/$unit.socket $socket_link
 # The unit makes these copies as it starts.
-for file in urls write.token ca.pem; do note_if_missing /run/shiplog-gateway/$file; done
+for file in urls write.token ca.pem redis.password; do note_if_missing /run/shiplog-gateway/$file; done
 install_program
 copy_files
 omit_unused_credentials
@@ -156,3 +165,5 @@ sleep $((5 + 3 * program_start_s))
 systemctl is-active --quiet $unit && [ "$(main_pid)" = "$pid" ] || fail "$unit did not start: see 'journalctl -u $unit'"
 end_trial
 echo "$unit runs."
+[ -e $no_password ] || echo "Its password is in $target/redis.password."
+warn_if_open

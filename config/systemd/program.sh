@@ -14,6 +14,8 @@ command_link=/usr/local/bin/shiplog
 units=/etc/systemd/system
 # This drop-in holds one unit on an earlier release. It sorts first, so that the operator's own ExecStart= wins.
 pin_name=00-release.conf
+# This drop-in keeps the password of `shiplog init` from a gateway whose clients don't send it.
+no_password=$units/shiplog-redis.service.d/00-no-password.conf
 
 fail() {
   echo "install.sh: $*" >&2
@@ -174,6 +176,7 @@ remove_unused_release() {
 }
 
 install_program() {
+  keep_gateway_access
   if [ -n "$release" ]; then
     [ -e "$release" ] || store_release
     if [ -L $home ]; then
@@ -189,6 +192,22 @@ install_program() {
   rm -f "$(pin_file)"
   program=$home/bin/shiplog
   [ -e $command_link ] || ln -sf $program $command_link
+}
+
+# The clients of a gateway whose unit has no password must go on working. A node's script sees to that too, because the
+# gateway runs the node's new program from its next start.
+keep_gateway_access() {
+  [ -e $units/shiplog-redis.service ] && [ ! -e $no_password ] || return 0
+  if grep -q PASSWORD_FLAGS $units/shiplog-redis.service; then return; fi
+  back_up $no_password
+  {
+    echo '# This gateway was installed without the password in /etc/shiplog-client. Remove this file to require it.'
+    printf '[Service]\nEnvironment=PASSWORD_FLAGS=\n'
+    # Earlier releases ignore the variable, but would refuse --no-password.
+    grep -qsE '^[^#;]*--(password-file|socket)[ =]' "${no_password%/*}"/*.conf /etc/shiplog-client/redis.env ||
+      echo Environment=SHIPLOG_NO_PASSWORD=true
+  } >"$stage/no-password"
+  install_file "$stage/no-password" $no_password -m 644
 }
 
 # A release gets its name only when all of it is on the disk.

@@ -52,7 +52,12 @@ export const IGNORED_VARIABLES_MESSAGE =
  * These variables start with `SHIPLOG_` but are not options of a node. The command-line program reads them,
  * so the configuration skips them.
  */
-const OTHER_VARIABLES: readonly string[] = ['SHIPLOG_CONFIG', 'SHIPLOG_URL', 'SHIPLOG_USE_PROXY'];
+const OTHER_VARIABLES: readonly string[] = [
+  'SHIPLOG_CONFIG',
+  'SHIPLOG_URL',
+  'SHIPLOG_USE_PROXY',
+  'SHIPLOG_NO_PASSWORD',
+];
 
 const UNKNOWN_SHOWN_MAX = 5;
 
@@ -121,10 +126,12 @@ function readEnvironment(variables: readonly (readonly [name: string, value: str
   const optionOf = new Map<string, OptionName>(OPTION_NAMES.map((name) => [variableOf(name), name]));
   const unknown = variables.map(([variable]) => variable).filter((variable) => !optionOf.has(variable));
   // Treat an empty variable as unset. Service managers often clear a variable by setting it to "".
+  // The archive's key file is the exception: a template that has lost its value must not turn encryption off.
   const values = Object.fromEntries(
-    variables.flatMap(([variable, value]) =>
-      optionOf.has(variable) && value !== '' ? [[optionOf.get(variable), value]] : [],
-    ),
+    variables.flatMap(([variable, value]) => {
+      const name = optionOf.get(variable);
+      return name !== undefined && (value !== '' || name === 'archiveKeyFile') ? [[name, value]] : [];
+    }),
   );
   const layer = readLayer('environment', values, variableOf, '');
   return { ...layer, problems: [...describeUnknown(unknown, [...optionOf.keys()], ''), ...layer.problems] };

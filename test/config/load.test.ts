@@ -65,6 +65,17 @@ describe('configuration', () => {
     );
   });
 
+  it("refuses an empty setting for the archive's key file, which would turn encryption off", () => {
+    const flags = { archive: 'file:///backup' };
+    const environment = { SHIPLOG_ARCHIVE_KEY_FILE: '' };
+    const expected = 'is "", expected the path of a file';
+    expect(() => composeConfig({ flags, environment }, undefined)).to.throw(expected);
+    expect(() => composeConfig({ ...nothing, flags: { ...flags, archiveKeyFile: '' } }, undefined)).to.throw(
+      expected,
+    );
+    expect(() => composeConfig({ ...nothing, flags }, '{ "archiveKeyFile": "" }')).to.throw(expected);
+  });
+
   it('leaves the variables of the command line alone', () => {
     expect(() =>
       composeConfig(

@@ -79,8 +79,11 @@ describe('changes to a cluster that shiplog init has made', function () {
     it("runs the gateway on an application's machine", async () => {
       await site.type(`scp -r shiplog-cluster/client root@${THIRD}:`);
       await on(THIRD, 'sh client/install-gateway.sh');
-      const set = String.raw`printf "SET a 1\r\nQUIT\r\n" | curl -sS --max-time 10 telnet://127.0.0.1:6379`;
-      await eventually(async () => (await on(THIRD, set)) === '+OK\r\n+OK\r\n');
+      const send = (first: string): string =>
+        String.raw`printf "${first}\r\nSET a 1\r\nQUIT\r\n" | curl -sS --max-time 10 telnet://127.0.0.1:6379`;
+      const set = send('AUTH $(cat client/redis.password)');
+      await eventually(async () => (await on(THIRD, set)) === '+OK\r\n'.repeat(3));
+      expect(await on(THIRD, send('PING'))).to.match(/^(-NOAUTH .*\r\n){2}/);
       expect(await on(THIRD, 'sh client/install-gateway.sh')).to.include('is up to date');
 
       const mainPid = 'systemctl show --property MainPID --value shiplog-redis';
@@ -88,7 +91,7 @@ describe('changes to a cluster that shiplog init has made', function () {
       await on(THIRD, `echo ${'x'.repeat(43)} >client/write.token`);
       expect(await on(THIRD, 'sh client/install-gateway.sh 2>&1 || true')).to.include('refuses write.token');
       await on(THIRD, 'cp client/read.token client/write.token && sh client/install-gateway.sh');
-      await eventually(async () => (await on(THIRD, set)).startsWith('-'));
+      await eventually(async () => (await on(THIRD, set)).startsWith('+OK\r\n-'));
       expect(await on(THIRD, mainPid)).to.equal(pid);
     });
 

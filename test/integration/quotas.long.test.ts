@@ -110,7 +110,7 @@ describe('a token with a quota', () => {
 
   it('fails only the commands of a Redis gateway that add data', async () => {
     await primary.set('redis/0/small', 'x');
-    await using gateway = await spawnGateway(cluster.nodes, '--token-file', file('own'));
+    await using gateway = await spawnGateway(cluster.nodes, '--no-password', '--token-file', file('own'));
     using wire = new Wire(gateway.port);
     const [set, del] = await wire.pipeline([
       ['set', 'new', 'x'.repeat(20)],

@@ -41,8 +41,14 @@ export class KeyFile {
   }
 }
 
-/** @throws ShiplogError `bad-config` if `path` is a key, which messages about the file would print. */
+/** @throws ShiplogError `bad-config` if `path` is empty, or is a key, which messages about the file would print. */
 export function keyFileAt(disk: Disk, path: string): CredentialFile {
+  if (path === '') {
+    throw new ShiplogError(
+      'bad-config',
+      '--archive-key-file or SHIPLOG_ARCHIVE_KEY_FILE is empty: name the key file, or remove the setting',
+    );
+  }
   if (looksLikeKey(path)) {
     throw new ShiplogError('bad-config', "expected the path of the archive's key file, not the key itself");
   }

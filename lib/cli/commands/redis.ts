@@ -57,8 +57,14 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     .option('--key-file <file>', 'private key for --cert-file')
     .option(
       '--password-file <file>',
-      'file with the password that clients must send with AUTH; required unless the gateway ' +
-        'listens on loopback or a Unix socket',
+      'file with the password that clients must send with AUTH; required on a TCP port if the gateway ' +
+        'has a token, or listens beyond loopback',
+    )
+    .addOption(
+      new Option(
+        '--no-password',
+        "let every user of this machine use the gateway's token (or set SHIPLOG_NO_PASSWORD=true)",
+      ).conflicts('passwordFile'),
     )
     .option(
       '--prefix <prefix>',
@@ -114,7 +120,8 @@ export function addRedisCommand(program: Command, context: CommandContext): void
       `
 Examples:
   $ shiplog redis
-  $ shiplog redis --url https://db1:4455,https://db2:4455 --token-file write.token --ca-file ca.pem`,
+  $ shiplog redis --url https://db1:4455,https://db2:4455 --token-file write.token --ca-file ca.pem \\
+      --password-file redis.password`,
     )
     .action((flags: GatewayFlags, command: Command) => {
       checkCombination(context, command);

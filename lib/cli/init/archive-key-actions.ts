@@ -35,7 +35,7 @@ export async function addArchiveKey(context: CommandContext, place: FolderPlace)
   if (cluster.archive === undefined) {
     throw new ShiplogError('bad-config', 'this cluster has no archive to encrypt');
   }
-  const editor = new FolderEditor(environment.disk, place);
+  const editor = new FolderEditor(environment, place);
   await editor.checkComplete(cluster.nodes);
   const configurations = await Promise.all(cluster.nodes.map((node) => editor.readConfiguration(node)));
   const text = `${newArchiveKey(environment.random)}\n${(await editor.read('shared', FILE)) || `${PLAIN}\n`}`;
@@ -74,7 +74,7 @@ export async function retireArchiveKeys(
 ): Promise<void> {
   const { terminal, environment } = context;
   const cluster = await readDescription(environment.disk, place.directory);
-  const editor = new FolderEditor(environment.disk, place);
+  const editor = new FolderEditor(environment, place);
   const text = await editor.read('shared', FILE);
   if (text === '') {
     throw new ShiplogError('bad-config', 'this archive has no key: add one with `init add-archive-key`');

@@ -56,9 +56,9 @@ export class ClusterTokens {
   }
 
   static async open(context: CommandContext, place: FolderPlace): Promise<ClusterTokens> {
-    const { disk } = context.environment;
-    const cluster = await readDescription(disk, place.directory);
-    const editor = new FolderEditor(disk, place);
+    const { environment } = context;
+    const cluster = await readDescription(environment.disk, place.directory);
+    const editor = new FolderEditor(environment, place);
     return new ClusterTokens(context, editor, cluster, await TokenSet.open(editor, 'shared', cluster.nodes));
   }
 

@@ -20,7 +20,7 @@ import {
   urlOfMachine,
 } from '../../tools/installer/machine.ts';
 import { warnOfArchiveKey } from './archive-key-actions.ts';
-import { adminCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
+import { adminCommand, initCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
 import { readPackages } from '../../tools/installer/package-file.ts';
 import { type FileFlags, SHARED_FILES, collectSharedFiles } from '../../tools/installer/shared-files.ts';
@@ -28,6 +28,7 @@ import { type StoreFlags, isBucketUrl, storeUrlsFrom } from '../../tools/install
 
 export interface NewClusterFlags extends StoreFlags, FileFlags {
   readonly witness?: string;
+  readonly manualFailover?: boolean;
   readonly alias?: readonly string[];
   readonly allow?: readonly string[];
   readonly evict?: readonly string[];
@@ -55,6 +56,7 @@ export async function setUpCluster(
   };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));
+  checkArbiter(undefined, cluster, flags);
   const userFiles = await collectSharedFiles(context, flags, stores);
   const restore = flags.restore && (await orderRestore(context, ownUrlsOf(stores, flags), flags));
   await ClusterFolder.create(context, { ...options, restore }, cluster, userFiles);
@@ -64,9 +66,6 @@ export async function setUpCluster(
     "Keep it private, and off the machines: it holds the CA's key, which `init add` and `init renew` need.",
   );
   if (SHARED_FILES.archiveKeys in userFiles) warnOfArchiveKey(context, directory);
-  if (cluster.arbiter === undefined) {
-    terminal.note('Without --bucket, --witness or --arbiter, no replica takes over by itself.');
-  }
   if (cluster.archive !== undefined && !isBucketUrl(cluster.archive) && nodes.length > 1) {
     terminal.note(
       'Any node may write to the archive: mount the same network file system there on all nodes, ' +
@@ -92,7 +91,12 @@ export async function restoreCluster(
   const cluster = describeRestored(context, before, machineTexts, flags);
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));
+  checkArbiter(before, cluster, flags);
   const allFlags = { ...(await bucketFlagsOf(context, directory)), ...flags };
+  // An archive without keys stays plain, unless the command line asks for encryption.
+  if (cluster.archive !== undefined && (allFlags.encryptArchive ?? allFlags.archiveKeyFile) === undefined) {
+    allFlags.plainArchive = true;
+  }
   const userFiles = await collectSharedFiles(context, allFlags, cluster);
   const restore = await orderRestore(context, ownUrlsOf(cluster, flags), allFlags);
   const folder = await ClusterFolder.open(context, { ...options, restore });
@@ -141,6 +145,7 @@ export async function addMachines(
   context: CommandContext,
   options: FolderOptions,
   machineTexts: readonly string[],
+  flags: Pick<NewClusterFlags, 'manualFailover'>,
 ): Promise<void> {
   const { terminal, environment } = context;
   const { directory } = options;
@@ -149,6 +154,7 @@ export async function addMachines(
   const cluster = { ...before, nodes: [...before.nodes, ...added] };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, added);
+  checkArbiter(before, cluster, flags);
   const updated = await (await ClusterFolder.open(context, options)).add(before, cluster);
 
   for (const { name } of added) terminal.success(`wrote ${join(directory, name)}`);
@@ -207,7 +213,7 @@ export async function replacePackage(
   const { terminal, environment } = context;
   const cluster = await readDescription(environment.disk, options.directory);
   const machines = machinesOf(cluster);
-  const editor = new FolderEditor(environment.disk, options);
+  const editor = new FolderEditor(environment, options);
   await editor.checkComplete(machines);
   const files = await readPackages(environment.disk, packages);
   if (await editor.dropOutdatedBundle(cluster, files)) {
@@ -218,6 +224,10 @@ export async function replacePackage(
   await editor.update('shared', files);
 
   terminal.success(`put ${packages.join(' and ')} into the folders of ${options.directory}`);
+  if (cluster.archive !== undefined && (await editor.read('shared', SHARED_FILES.archiveKeys)) === '') {
+    const command = initCommand(options.directory, 'add-archive-key');
+    terminal.warn(`The archive is not encrypted. To encrypt it after the upgrade, run: ${command}`);
+  }
   terminal.note('Install one machine after the other, in any order.');
   suggestInstalling(context, options.directory, cluster, machines.toReversed());
   const finish = adminCommand(options.directory, [
@@ -239,6 +249,26 @@ function parseNodes(texts: readonly string[], existing: readonly Machine[]): rea
   const nodes: Machine[] = [];
   for (const text of texts) nodes.push(parseMachine(text, [...existing, ...nodes]));
   return nodes;
+}
+
+/** A cluster gets its first replica without an arbiter only if the operator says so. */
+function checkArbiter(
+  before: ClusterDescription | undefined,
+  { nodes, arbiter }: ClusterDescription,
+  { manualFailover }: Pick<NewClusterFlags, 'manualFailover'>,
+): void {
+  if (arbiter !== undefined) {
+    if (manualFailover !== true) return;
+    throw new ShiplogError('bad-flag', 'this cluster has an arbiter: leave out --manual-failover');
+  }
+  const hadReplica = before !== undefined && (before.nodes.length > 1 || before.isFounded === true);
+  if (nodes.length === 1 || hadReplica || manualFailover === true) return;
+  const advice = before === undefined ? 'name an arbiter with --bucket, --witness or --arbiter, or ' : '';
+  throw new ShiplogError(
+    'bad-flag',
+    'without an arbiter, no replica takes over by itself, and a promotion by hand can lose writes: ' +
+      `${advice}accept that with --manual-failover`,
+  );
 }
 
 function checkPlaceOfWitness({ nodes, witness }: ClusterDescription): void {

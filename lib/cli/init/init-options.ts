@@ -54,6 +54,13 @@ export function aliasOption(): Option {
   ).argParser(addAlias);
 }
 
+export function manualFailoverOption(): Option {
+  return new Option(
+    '--manual-failover',
+    'allow replicas without an arbiter; if the primary fails, you promote one by hand',
+  );
+}
+
 export function clusterOption(): Option {
   return new Option(...CLUSTER_OPTION);
 }
@@ -104,7 +111,12 @@ export function newClusterOptions(): readonly Option[] {
       '--archive <url>',
       'URL of the archive, the continuous backup for undo and restore: a bucket or a directory',
     ),
-    new Option('--encrypt-archive', 'create a key, with which the nodes encrypt the archive'),
+    manualFailoverOption().conflicts(['bucket', 'witness', 'arbiter']),
+    new Option('--encrypt-archive', 'create a key, with which the nodes encrypt the archive (the default)'),
+    new Option(
+      '--plain-archive',
+      'do not encrypt the archive; anyone who can read it then has all data',
+    ).conflicts(['encryptArchive', 'archiveKeyFile']),
     new Option(
       '--archive-key-file <file>',
       'encrypt the archive with the keys in this file, or restore with them',

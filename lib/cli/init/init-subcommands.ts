@@ -12,6 +12,7 @@ import {
   clusterOption,
   daysOption,
   listenOption,
+  manualFailoverOption,
   newClusterOptions,
   rightsOptions,
 } from './init-options.ts';
@@ -43,8 +44,8 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
       description:
         'Writes an installation directory for each new node. Write each machine as [NAME=]HOST[:PORT].',
       example: "add 10.0.0.3 'berlin=[fd00::4]:5000'",
-      options: [daysOption(), listenOption()],
-      run: (machines, flags) => addMachines(context, folderOf(flags), machines),
+      options: [daysOption(), listenOption(), manualFailoverOption()],
+      run: (machines, flags) => addMachines(context, folderOf(flags), machines, flags),
     },
     {
       name: 'remove',

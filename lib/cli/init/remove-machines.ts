@@ -21,7 +21,7 @@ export async function removeMachines(
   const before = await readDescription(environment.disk, place.directory);
   const removed = [...new Set(names.map((name) => machineNamed(machinesOf(before), name)))];
   const cluster = without(before, removed);
-  const editor = new FolderEditor(environment.disk, place);
+  const editor = new FolderEditor(environment, place);
   await rewritePeers(editor, before, cluster);
   for (const { name } of removed) await editor.remove(name);
   await editor.listMachines(cluster);

@@ -1,5 +1,4 @@
 /** Runs the process of `shiplog redis`: it starts a gateway as the flags say, and follows files and signals. */
-import { ShiplogError } from '../../base/errors.ts';
 import { msOf } from '../../client/time/duration.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { ReloadResult } from '../../daemon/process/reload-result.ts';
@@ -7,7 +6,7 @@ import { DEFAULT_URL, urlsIn } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type GatewayFileNames, GatewayFiles } from './gateway-files.ts';
 import { GatewayServer, type GatewayServerOptions } from '../../redis/server/gateway-server.ts';
-import { inheritedSockets, isLoopback } from '../../redis/server/listen-address.ts';
+import { inheritedSockets } from '../../redis/server/listen-address.ts';
 
 export interface GatewayFlags {
   readonly url?: string;
@@ -23,6 +22,8 @@ export interface GatewayFlags {
   readonly socketMode?: number;
   readonly socketGroup?: string;
   readonly passwordFile?: string;
+  /** `--no-password` makes this false. */
+  readonly password: boolean;
   readonly certFile?: string;
   readonly keyFile?: string;
   readonly prefix: string;
@@ -56,6 +57,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
   const server = await GatewayServer.start(context, {
     settings: files.settings,
     addresses,
+    trustsLocalUsers: !flags.password || context.variables['SHIPLOG_NO_PASSWORD'] === 'true',
     metricsAddress:
       metricsPort === undefined ? undefined : { host: metricsHost, port: metricsPort, reusePort },
     prefix: flags.prefix,
@@ -88,16 +90,12 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
 }
 
 function addressesOf(context: CommandContext, flags: GatewayFlags): GatewayServerOptions['addresses'] {
-  const { host, port, reusePort, socket, socketMode, socketGroup, passwordFile } = flags;
+  const { host, port, reusePort, socket, socketMode, socketGroup } = flags;
   const inherited = inheritedSockets(context.variables, context.pid);
   if (inherited.length > 0) return inherited;
   if (socket !== undefined) return [{ path: socket, mode: socketMode, group: socketGroup }];
   if (!flags.isHostGiven || host === 'localhost') return [{ localhostPort: port, reusePort }];
-  if (passwordFile !== undefined || isLoopback(host)) return [{ host, port, reusePort }];
-  throw new ShiplogError(
-    'bad-flag',
-    `--host ${host} needs --password-file: anyone who reaches the gateway could use its token`,
-  );
+  return [{ host, port, reusePort }];
 }
 
 function fileNamesOf({ variables }: CommandContext, flags: GatewayFlags): GatewayFileNames {

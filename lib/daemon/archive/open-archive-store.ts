@@ -47,7 +47,7 @@ export async function openArchiveStore(
   options: OpenArchiveOptions,
 ): Promise<OpenedArchiveStore> {
   const { environment, variables } = options;
-  const path = options.keyFile ?? variable(variables, 'SHIPLOG_ARCHIVE_KEY_FILE');
+  const path = options.keyFile ?? variables['SHIPLOG_ARCHIVE_KEY_FILE'];
   const keyFile =
     path === undefined ? undefined : new KeyFile(keyFileAt(environment.disk, path), environment.clock);
   const opened = await openLocation(url, options);

@@ -62,7 +62,11 @@ export interface GatewayServerOptions extends Pick<
   readonly settings: LoadedSettings;
   readonly addresses: readonly (ListenAddress | LocalhostAddress)[];
   readonly metricsAddress?: TcpAddress | undefined;
+  /** Lets a gateway with a token listen on loopback without a password. */
+  readonly trustsLocalUsers?: boolean;
 }
+
+type Protection = Pick<GatewayServerOptions, 'settings' | 'trustsLocalUsers'>;
 
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 };
 
@@ -76,16 +80,21 @@ export class GatewayServer {
 
   /**
    * A cluster that is away does not stop the start, because machines boot in any order.
-   * @throws ShiplogError `port-in-use`, `bad-config`; an error of the cluster for which `stopsStart` is true.
+   * @throws ShiplogError `port-in-use`, `bad-flag`, `bad-config`; an error of the cluster for which `stopsStart` is true.
    */
   static async start(context: GatewayContext, options: GatewayServerOptions): Promise<GatewayServer> {
     const { addresses, metricsAddress, ...gatewayOptions } = options;
+    for (const address of addresses) {
+      const host = 'localhostPort' in address ? 'localhost' : 'host' in address ? address.host : undefined;
+      const need = host === undefined ? undefined : missingProtection(host, options);
+      if (need !== undefined) throw new ShiplogError('bad-flag', `a gateway on ${host} needs ${need}`);
+    }
     const server = new GatewayServer(context, gatewayOptions);
     try {
       await server.#tryCluster();
       for (const address of addresses) {
-        if ('localhostPort' in address) await server.#serveLocalhost(address, options.settings);
-        else await server.#serveRedis(address, options.settings);
+        if ('localhostPort' in address) await server.#serveLocalhost(address, options);
+        else await server.#serveRedis(address, options);
       }
       server.#gateway.joinSurveys();
       server.#gateway.startReports();
@@ -165,9 +174,9 @@ export class GatewayServer {
   /** Some clients try only one address of `localhost`. The gateway's URL names 127.0.0.1, which always works. */
   async #serveLocalhost(
     { localhostPort, reusePort }: LocalhostAddress,
-    settings: LoadedSettings,
+    protection: Protection,
   ): Promise<void> {
-    const first = await this.#serveRedis({ host: '127.0.0.1', port: localhostPort, reusePort }, settings);
+    const first = await this.#serveRedis({ host: '127.0.0.1', port: localhostPort, reusePort }, protection);
     const { port } = first.address() as AddressInfo;
     try {
       await this.#listen(this.#createRedisServer(), { host: '::1', port, reusePort });
@@ -177,7 +186,7 @@ export class GatewayServer {
     }
   }
 
-  async #serveRedis(address: ListenAddress, { password }: LoadedSettings): Promise<Server> {
+  async #serveRedis(address: ListenAddress, protection: Protection): Promise<Server> {
     const server = this.#createRedisServer();
     await this.#listen(server, address);
     const bound = server.address();
@@ -186,11 +195,9 @@ export class GatewayServer {
       return server;
     }
     // The address of an inherited socket is known only now. No connection is accepted within this turn.
-    if ('fd' in address && password === undefined && !isLoopback(bound.address)) {
-      throw new ShiplogError(
-        'bad-config',
-        `systemd's socket at ${bound.address} needs --password-file: anyone who reaches the gateway could use its token`,
-      );
+    const need = 'fd' in address ? missingProtection(bound.address, protection) : undefined;
+    if (need !== undefined) {
+      throw new ShiplogError('bad-config', `systemd's socket at ${bound.address} needs ${need}`);
     }
     const host = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address;
     this.#urls.push(`${this.#tls === undefined ? 'redis' : 'rediss'}://${host}:${bound.port}`);
@@ -223,6 +230,17 @@ export class GatewayServer {
  */
 export function stopsStart(error: unknown): boolean {
   return isMisconfiguration(error) && connectionFailureOf(error) !== 'unknown-host';
+}
+
+/** Says what a TCP port on `host` lacks, and why. A Unix socket needs nothing, because it has file permissions. */
+function missingProtection(host: string, { settings, trustsLocalUsers }: Protection): string | undefined {
+  if (settings.password !== undefined) return undefined;
+  if (!isLoopback(host)) return '--password-file: anyone who reaches the gateway could use its token';
+  if (settings.token === undefined || trustsLocalUsers === true) return undefined;
+  return (
+    '--password-file: every user of this machine could use its token. ' +
+    'Or listen on a Unix socket with --socket, or accept that with --no-password'
+  );
 }
 
 function accessOf({ urls, token, tls, password }: LoadedSettings): GatewaySettings {

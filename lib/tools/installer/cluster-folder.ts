@@ -58,7 +58,7 @@ export class ClusterFolder {
     this.#context = context;
     this.#options = options;
     this.#authority = authority;
-    this.#editor = new FolderEditor(context.environment.disk, options);
+    this.#editor = new FolderEditor(context.environment, options);
   }
 
   /**

@@ -12,6 +12,8 @@ import { linesOfKeyFile } from '../../archive/encryption/archive-keys.ts';
 import { PLAIN } from '../../protocol/archive-document.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
+import type { Environment } from '../../env/environment.ts';
+import { randomId } from '../../env/random.ts';
 import { parseOptions } from '../../config/parse-options.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { dropInOf } from './machine-settings.ts';
@@ -28,6 +30,7 @@ export interface FolderPlace {
 
 export const DROP_IN_FILE = 'init.conf';
 const RETIRED_KEYS_FILE = 'retired-archive-keys';
+const PASSWORD_FILE = 'redis.password';
 const CHANGES_FILE = 'changes';
 const SCRIPT_PARTS = ['program.sh', 'durable.sh', 'trial.sh', 'removal.sh'];
 const NODE_FILES = ['install.sh', ...SCRIPT_PARTS, 'shiplog@.service', 'shiplog.sysusers.conf'];
@@ -40,10 +43,12 @@ const GATEWAY_FILES = [
 
 export class FolderEditor {
   readonly #disk: Disk;
+  readonly #random: Environment['random'];
   readonly #place: FolderPlace;
 
-  constructor(disk: Disk, place: FolderPlace) {
+  constructor({ disk, random }: Pick<Environment, 'disk' | 'random'>, place: FolderPlace) {
     this.#disk = disk;
+    this.#random = random;
     this.#place = place;
   }
 
@@ -147,11 +152,13 @@ export class FolderEditor {
     await this.write(DESCRIPTION_FILE, jsonText(cluster));
   }
 
+  /** The gateway's unit needs a password, so a folder that has none gets one with that unit. */
   async clientFiles({ nodes }: ClusterDescription): Promise<Files> {
     const urls = nodes.map((node) => urlOfMachine(node));
     return {
       urls: `${urls.join('\n')}\n`,
       'redis.env': `SHIPLOG_URL=${urls.join(',')}\n`,
+      [PASSWORD_FILE]: (await this.read('client', PASSWORD_FILE)) || `${randomId(this.#random)}\n`,
       ...(await readFiles(this.#place.systemdDirectory, GATEWAY_FILES)),
     };
   }

@@ -22,6 +22,7 @@ export interface FileFlags {
   readonly arbiterCertFile?: string;
   readonly arbiterKeyFile?: string;
   readonly encryptArchive?: boolean;
+  readonly plainArchive?: boolean;
   readonly archiveKeyFile?: string;
   readonly package?: readonly string[];
 }
@@ -59,13 +60,23 @@ export async function collectSharedFiles(
 
 async function archiveKeyFiles(
   { environment }: InstallerContext,
-  { encryptArchive, archiveKeyFile }: FileFlags,
+  { encryptArchive, plainArchive, archiveKeyFile }: FileFlags,
   { archive }: StoreUrls,
   isRestore: boolean,
 ): Promise<Files> {
-  if (encryptArchive !== true && archiveKeyFile === undefined) return {};
   if (archive === undefined) {
-    throw new ShiplogError('bad-flag', '--encrypt-archive and --archive-key-file need --bucket or --archive');
+    if ((encryptArchive ?? plainArchive ?? archiveKeyFile) === undefined) return {};
+    throw new ShiplogError(
+      'bad-flag',
+      '--encrypt-archive, --plain-archive and --archive-key-file need --bucket or --archive',
+    );
+  }
+  if (plainArchive === true) {
+    if (archiveKeyFile === undefined) return {};
+    throw new ShiplogError(
+      'bad-flag',
+      `--plain-archive does not go with the keys in ${archiveKeyFile}: leave it out, or name a new folder with --dir`,
+    );
   }
   // A restore with a new key reads the plain archive of the lost cluster.
   const text =

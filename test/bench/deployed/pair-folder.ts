@@ -12,7 +12,7 @@ export type Scheme = 'http' | 'https';
 export async function initPair(folder: string, host = '127.0.0.1'): Promise<void> {
   const machines = [];
   for (const name of NODE_NAMES) machines.push(`${name}=${host}:${await freePort()}`);
-  execFileSync(LAUNCHER, ['init', '--dir', folder, ...machines], { stdio: 'pipe' });
+  execFileSync(LAUNCHER, ['init', '--dir', folder, '--manual-failover', ...machines], { stdio: 'pipe' });
 }
 
 export function nodeUrl(folder: string, name: NodeName, scheme: Scheme): string {

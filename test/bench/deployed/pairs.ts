@@ -102,7 +102,7 @@ export async function fetchText(url: string, tokenFile: string, request: Request
 export async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {
   const command = [LAUNCHER, 'redis', '--port', '0', '--url', target.url, '--token-file', target.tokenFile!];
   const trust = target.url.startsWith('https:') ? ['--ca-file', target.caFile!] : [];
-  const gateway = rig.start([...command, ...trust], undefined);
+  const gateway = rig.start([...command, ...trust, '--no-password'], undefined);
   const url = (await gateway.readyUrl()).replace('redis:', 'http:');
   return {
     label: 'gateway',

@@ -84,7 +84,7 @@ async function measureOn(rig: Rig, machine: Machine, title: string): Promise<rea
   const { url, tokenFile, caFile } = pair.target;
   const access = ['--url', `${url},${pair.replicaUrl}`, '--token-file', tokenFile!, '--ca-file', caFile!];
   const startGateway = (...flags: string[]): BenchProcess =>
-    rig.start([LAUNCHER, 'redis', '--port', '0', ...access, ...flags], undefined);
+    rig.start([LAUNCHER, 'redis', '--port', '0', '--no-password', ...access, ...flags], undefined);
   const nearCache = startGateway('--prefix', 'near/');
   const noNearCache = startGateway('--prefix', 'far/', '--no-near-cache');
   try {

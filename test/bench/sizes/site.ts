@@ -46,7 +46,7 @@ export class Site {
     }
     await this.recover();
     const flags = [...this.urlFlags, ...this.accessFlags('client/write.token')];
-    this.start('gateway', [LAUNCHER, 'redis', '--port', '0', ...flags]);
+    this.start('gateway', [LAUNCHER, 'redis', '--port', '0', '--no-password', ...flags]);
   }
 
   async close(): Promise<void> {

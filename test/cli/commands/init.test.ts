@@ -13,6 +13,7 @@ import { InitFolder, PROJECT } from '../init/init-folder.ts';
 import { createTestContext } from '../test-context.ts';
 
 const PAIR = ['10.0.0.1', '10.0.0.2'];
+const MANUAL = '--manual-failover';
 const BUCKET = 's3://backups/shop?endpoint=https://10.0.0.9:9000';
 const BUCKET_KEY = { AWS_ACCESS_KEY_ID: 'dummy-id', AWS_SECRET_ACCESS_KEY: 'dummy-secret' };
 
@@ -52,7 +53,12 @@ describe('shiplog init', () => {
 
   describe('for a new cluster', () => {
     it('writes a valid configuration for addresses, names and IPv6', async () => {
-      const { stdout, stderr } = await folder.init('10.0.0.1', 'DB2.internal', 'far=[FD00:0::3]:5000');
+      const { stdout, stderr } = await folder.init(
+        '10.0.0.1',
+        'DB2.internal',
+        'far=[FD00:0::3]:5000',
+        MANUAL,
+      );
       const peers = ['https://10.0.0.1:4455', 'https://db2.internal:4455', 'https://[fd00::3]:5000'];
       for (const [index, [name, host]] of [
         ['node1', '10.0.0.1'],
@@ -89,14 +95,15 @@ describe('shiplog init', () => {
       for (const name of ['', ...readdirSync(folder.path(), { recursive: true, encoding: 'utf8' })]) {
         expect(statSync(folder.path(name)).mode & 0o077, name).to.equal(0);
       }
-      const tokens = folder.read('shared/tokens').match(/\S+$/gm)!;
+      const files = ['shared/tokens', 'shared/archive-keys', 'client/redis.password'];
+      const tokens = files.flatMap((name) => folder.read(name).match(/\S+$/gm)!);
       for (const secret of [...tokens, ...Object.values(BUCKET_KEY), 'PRIVATE KEY']) {
         expect(stdout + stderr + folder.read('cluster.json')).not.to.include(secret);
       }
     });
 
     it("gives nobody the CA's key, each machine only its own, and clients only their tokens", async () => {
-      await folder.init(...PAIR);
+      await folder.init(...PAIR, MANUAL);
       const files = Object.entries(folder.files());
       const keys = files.filter(([, text]) => text.includes('PRIVATE KEY'));
       expect(keys.map(([name]) => name)).to.have.members(['ca.key', 'node1/node1.key', 'node2/node2.key']);
@@ -109,6 +116,7 @@ describe('shiplog init', () => {
         'removal.sh',
         'read.token',
         'redis.env',
+        'redis.password',
         'shiplog-redis.service',
         'shiplog-redis.socket',
         'trial.sh',
@@ -126,7 +134,7 @@ describe('shiplog init', () => {
     });
 
     it('makes certificates for aliases, which a clock that is hours behind accepts (slow)', async () => {
-      await folder.init(...PAIR, '--alias', 'kv.internal', '--alias', '10.0.0.100', '--days', '30');
+      await folder.init(...PAIR, MANUAL, '--alias', 'kv.internal', '--alias', '10.0.0.100', '--days', '30');
       expect(certificateOf('node2').subjectAltName).to.include(
         'IP Address:10.0.0.2, DNS:node2, DNS:kv.internal, IP Address:10.0.0.100',
       );
@@ -180,6 +188,7 @@ describe('shiplog init', () => {
           '10.0.0.2',
           flag,
           's3://backups/shop?endpoint=env&credentials=role&versions=keep',
+          ...(flag === '--archive' ? [MANUAL] : []),
         );
         await folder.init('--add', '10.0.0.3');
         expect(folder.configuration('node3')['archive']).to.include(
@@ -222,7 +231,7 @@ describe('shiplog init', () => {
         'Environment=AWS_CA_BUNDLE=/etc/shiplog/bucket-ca.pem',
       ]);
       const installed = /(?<=^shared_files=')[^']*/m.exec(folder.read('node1/install.sh'))![0].split(/\s+/);
-      expect(readdirSync(folder.path('shared'))).to.have.length(7);
+      expect(readdirSync(folder.path('shared'))).to.have.length(8);
       expect(installed).to.include.members(readdirSync(folder.path('shared')));
     });
 
@@ -240,18 +249,22 @@ describe('shiplog init', () => {
     });
 
     for (const [title, args, settings] of [
-      ['nothing for private addresses and names', ['192.168.0.1', 'fd00::2', 'db3', 'db4.internal'], []],
+      [
+        'nothing for private addresses and names',
+        ['192.168.0.1', 'fd00::2', 'db3', 'db4.internal', MANUAL],
+        [],
+      ],
       [
         'public addresses one by one',
-        ['10.0.0.1', '203.0.113.2', '2001:db8::3'],
+        ['10.0.0.1', '203.0.113.2', '2001:db8::3', MANUAL],
         ['203.0.113.2', '2001:db8::3'],
       ],
       ['the address of etcd', ['10.0.0.1', '--arbiter', 'etcd://203.0.113.5/shop'], ['203.0.113.5']],
-      ['everything for a public name', ['10.0.0.1', 'db2.example.com'], ['any']],
+      ['everything for a public name', ['10.0.0.1', 'db2.example.com', MANUAL], ['any']],
       ['everything for Amazon S3', ['10.0.0.1', '--archive', 's3://backups?region=eu-west-1'], ['any']],
       [
         'only what --allow names',
-        ['10.0.0.1', 'db2.example.com', '--allow', '203.0.113.0/24'],
+        ['10.0.0.1', 'db2.example.com', MANUAL, '--allow', '203.0.113.0/24'],
         ['203.0.113.0/24'],
       ],
     ] as const) {
@@ -292,21 +305,21 @@ describe('shiplog init', () => {
     });
 
     it('lets the unit write to the directory of an archive (slow)', async () => {
-      const { stderr } = await folder.init(...PAIR, '--archive', '/backup/shiplog');
+      const { stderr } = await folder.init(...PAIR, MANUAL, '--archive', '/backup/shiplog');
       expect(settingsOf('node2')).to.deep.equal(['ReadWritePaths=-/backup/shiplog']);
       expect(stderr).to.include('network file system');
     });
 
     it('changes nothing in a folder that exists', async () => {
-      await folder.init(...PAIR);
+      await folder.init(...PAIR, MANUAL);
       const before = folder.files();
-      expect(await refusalOf(...PAIR)).to.include('overwrites no key');
+      expect(await refusalOf(...PAIR, MANUAL)).to.include('overwrites no key');
       expect(folder.files()).to.deep.equal(before);
     });
 
     it('leaves nothing behind if openssl is missing', async () => {
       folder.variables = { PATH: folder.scratch };
-      expect(await refusalOf(...PAIR)).to.include(
+      expect(await refusalOf(...PAIR, MANUAL)).to.include(
         'openssl, which makes the certificates, is not on the PATH',
       );
       expect(readdirSync(folder.scratch)).to.deep.equal([]);
@@ -343,6 +356,15 @@ describe('shiplog init', () => {
       ['client.internal', "can't have the name client"],
       ['db.a.internal db.b.internal', 'choose one with NAME=db.b.internal'],
       ['fd00::1 [fd00:0::1]:4455', 'has the address of node1'],
+      [
+        'db1 db2',
+        'name an arbiter with --bucket, --witness or --arbiter, or accept that with --manual-failover',
+      ],
+      ['db1 db2 --archive /backup', '--manual-failover'],
+      ['db1 db2 --witness db3 --manual-failover', 'cannot be used with'],
+      ['db1 --plain-archive', 'need --bucket or --archive'],
+      ['db1 --archive /backup --plain-archive --encrypt-archive', 'cannot be used with'],
+      ['db1 --archive /backup --archive-key-file=', 'is empty'],
       ['db1 --witness db1:5000', 'would fail together'],
       ['db1 --witness db2 --arbiter etcd://db3/shop', 'cannot be used with'],
       ['db1 --arbiter etcd://me:hunter2@db3/shop', 'without a user or password'],

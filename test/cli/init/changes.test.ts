@@ -59,7 +59,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     ['node2', 'node1', 'https://10.0.0.1:4455'],
   ] as const) {
     it(`lets no node found a cluster once ${removed} is removed`, async () => {
-      await folder.init('10.0.0.1', '10.0.0.2');
+      await folder.init('10.0.0.1', '10.0.0.2', '--manual-failover');
       await folder.init('--remove', removed);
       expect(folder.configuration(left)['peers']).to.deep.equal([url]);
       await folder.init('--add', 'new=10.0.0.3');
@@ -103,9 +103,28 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(folder.read('node1/tokens')).to.include(byHand).and.include(folder.read('client/read.token'));
   });
 
+  it('gives a single node without an arbiter a replica only when told to', async () => {
+    await folder.init('10.0.0.1');
+    const before = folder.files();
+    expect((await rejectionOf(folder.init('add', '10.0.0.2'))).message).to.include('--manual-failover');
+    expect(folder.files()).to.deep.equal(before);
+  });
+
+  it("gives the folder of an earlier release a gateway's password, and keeps that", async () => {
+    await folder.init('10.0.0.1');
+    rmSync(folder.path('client/redis.password'));
+    const upgrade = async (): Promise<string> => {
+      await folder.init('upgrade', fakePackage(folder.scratch, '2.0.0'));
+      return folder.read('client/redis.password');
+    };
+    expect(await upgrade())
+      .to.match(/^[0-9a-f]{32}\n$/)
+      .and.equal(await upgrade());
+  });
+
   it('lets a single node still create the cluster after it has got a peer', async () => {
     await folder.init('10.0.0.1');
-    await folder.init('add', '10.0.0.2');
+    await folder.init('add', '10.0.0.2', '--manual-failover');
     const peers = ['https://10.0.0.1:4455', 'https://10.0.0.2:4455'];
     expect(folder.configuration('node1')).to.deep.include({ peers, firstPrimary: peers[0] });
   });
@@ -138,7 +157,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       Object.keys(folder.files()).filter((path) => path.endsWith('archive-keys'));
 
     it('go to all nodes, also to later ones, but to no witness or client, and are never printed', async () => {
-      const { stdout, stderr } = await folder.init(...CLUSTER, '--encrypt-archive');
+      const { stdout, stderr } = await folder.init(...CLUSTER);
       await folder.init('add', '10.0.0.2');
       expect(keyFiles()).to.have.members(['shared', 'node1', 'node2'].map((name) => `${name}/archive-keys`));
       expect(folder.configuration('node2')).to.include({ archiveKeyFile: '/etc/shiplog/archive-keys' });
@@ -153,8 +172,10 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     });
 
     it('are added to a plain archive with the permission to read it, and a restart', async () => {
-      await folder.init(...CLUSTER);
+      await folder.init(...CLUSTER, '--plain-archive');
       expect(keyFiles()).to.deep.equal([]);
+      const { stderr } = await folder.init('upgrade', fakePackage(folder.scratch, '2.0.0'));
+      expect(stderr).to.include('init add-archive-key');
       expect((await folder.init('add-archive-key')).stdout).to.include('systemctl restart shiplog@node1');
       expect(folder.read('node1/archive-keys')).to.match(/^[0-9a-f]{64}\nplain\n$/);
       expect(folder.configuration('node1')).to.include({ archiveKeyFile: '/etc/shiplog/archive-keys' });
@@ -191,7 +212,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
 
   it('does each task as a subcommand', async () => {
     await folder.init('10.0.0.1');
-    await folder.init('add', `127.0.0.1:${await freePort()}`, '--listen', '0.0.0.0');
+    await folder.init('add', `127.0.0.1:${await freePort()}`, '--listen', '0.0.0.0', '--manual-failover');
     expect(folder.configuration('node2')).to.include({ host: '0.0.0.0' });
     await folder.init('remove', 'node1');
     expect((await folder.init('renew')).stderr)
@@ -215,7 +236,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect((await folder.init('--dir', folder.path(), 'add', '--alias', 'kv')).stderr).to.include(
       '"add" is taken as a machine',
     );
-    await folder.init('--dir', folder.path(), 'upgrade', '--add');
+    await folder.init('--dir', folder.path(), 'upgrade', '--add', '--manual-failover');
     expect(folder.read('client/urls')).to.equal('https://add:4455\nhttps://upgrade:4455\n');
     await folder.init('--add', 'help');
     expect(folder.read('client/urls')).to.include('https://help:4455');
@@ -272,6 +293,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       ['--scope admin renew', 'init renew takes no --scope'],
       ['renew node1 --alias kv', 'a name of all nodes'],
       ['add 10.0.0.3 --alias kv', 'init add takes no --alias'],
+      ['add 10.0.0.3 --manual-failover', 'has an arbiter'],
       ['remove node1 --renew', 'init remove takes no --renew'],
       ['upgrade file --days 9', 'init upgrade takes no --days'],
       ['restore --restore', 'init restore takes no --restore'],

@@ -43,8 +43,29 @@ describe('shiplog init --restore', () => {
     expect(folder.configuration('node1')).not.to.have.property('restore');
   });
 
+  it('encrypts from now on what it restores from a plain archive, and does not go back', async () => {
+    await folder.init('restore', '10.0.0.1', '--archive', archive);
+    expect(folder.read('node1/archive-keys')).to.match(/^[0-9a-f]{64}\nplain\n$/);
+    const refusal = await rejectionOf(folder.init('restore', '--plain-archive'));
+    expect(refusal.message).to.include('does not go with the keys');
+  });
+
+  it('makes a pair without an arbiter of a single node only when told to', async () => {
+    await folder.init('restore', '10.0.0.1', '--archive', archive);
+    const refusal = await rejectionOf(folder.init('restore', '10.0.0.1', '10.0.0.2'));
+    expect(refusal.message).to.include('--manual-failover');
+  });
+
   it("moves the machines of an existing folder, and keeps the CA, tokens and the operator's options", async () => {
-    await folder.init('10.0.0.1', '10.0.0.2', '--witness', '10.0.0.3', '--archive', archive);
+    await folder.init(
+      '10.0.0.1',
+      '10.0.0.2',
+      '--witness',
+      '10.0.0.3',
+      '--archive',
+      archive,
+      '--plain-archive',
+    );
     writeFileSync(
       folder.path('node1/node1.json'),
       JSON.stringify({ ...folder.configuration('node1'), cacheBytes: 0 }),
@@ -55,6 +76,7 @@ describe('shiplog init --restore', () => {
     await folder.init('10.0.1.1', '10.0.1.2', '--witness', '10.0.1.3', '--restore');
 
     expect(secrets()).to.deep.equal(former);
+    expect(folder.configuration('node1')).not.to.have.property('archiveKeyFile');
     expect(folder.configuration('node1')).to.include({
       host: '10.0.1.1',
       firstPrimary: 'https://10.0.1.1:4455',

@@ -186,6 +186,44 @@ describe('the process of shiplog redis', () => {
     expect(await ask(port, 'ping')).to.include('PONG');
   });
 
+  describe('with a token', () => {
+    const flags = (): string[] => [`--url=${node.url}`, `--token-file=${pathOf('token')}`];
+    before(() => writeFileSync(pathOf('token'), 'x'.repeat(43), { mode: 0o600 }));
+
+    it('refuses a TCP port without a password', async () => {
+      for (const host of [[], ['--host=localhost'], ['--host=127.0.0.1']]) {
+        const refusal = await refusalOf(...flags(), '--port=0', ...host);
+        expect(refusal).to.match(/needs --password-file: every user.*--socket.*--no-password/);
+      }
+    });
+
+    it("refuses systemd's TCP socket without a password", async function () {
+      requires(this, 'systemd-analyze');
+      const port = await freePort();
+      const activate = ['systemd-socket-activate', `--listen=127.0.0.1:${port}`];
+      const server = await start(...activate, LAUNCHER, 'redis', ...flags());
+      expect(await text(connectTcp(port, '127.0.0.1').end('PING\r\n')).catch(String)).not.to.include('PONG');
+      await until(() => server.output.includes("systemd's socket at 127.0.0.1 needs --password-file"));
+    });
+
+    it('starts with a password, on a Unix socket, or when told that it needs neither', async () => {
+      const command = [LAUNCHER, 'redis', ...flags()];
+      for (const each of [
+        [...command, '--port=0', `--password-file=${pathOf('token')}`],
+        [...command, `--socket=${pathOf('private')}`],
+        [...command, '--port=0', '--no-password'],
+        ['env', 'SHIPLOG_NO_PASSWORD=true', ...command, '--port=0'],
+      ]) {
+        expect((await start(...each)).output).to.include('listens at');
+      }
+    });
+
+    it('takes --no-password neither beyond loopback nor beside a password', async () => {
+      expect(await refusalOf('--no-password', '--host=0.0.0.0')).to.include('anyone who reaches');
+      expect(await refusalOf('--no-password', '--password-file=file')).to.include('cannot be used with');
+    });
+  });
+
   it('gives its socket a mode and a group', async function () {
     requires(this, 'root');
     await start(

@@ -49,7 +49,9 @@ export class Deployment {
     const port = await freePort();
     const target = ['--url', `${primary.url},${replica.url}`, '--token-file', gatewayToken];
     const options = ['--port', String(port), '--timeout', `${GATEWAY_TIMEOUT_MS}ms`, '--no-near-cache'];
-    resources.use(await startGateway(port, [program, 'redis', ...target, ...options]));
+    // An earlier release would refuse `--no-password`.
+    const launcher = ['env', 'SHIPLOG_NO_PASSWORD=true', program];
+    resources.use(await startGateway(port, [...launcher, 'redis', ...target, ...options]));
     const deployment = new Deployment(cluster, port);
     await deployment.#untilPrimaryRunsScripts();
     return deployment;

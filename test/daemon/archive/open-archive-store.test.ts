@@ -16,6 +16,16 @@ import { TestCa } from '../../support/test-ca.ts';
 const KEYS = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'key' };
 const LISTING = '<ListBucketResult><Contents><Key>a</Key><Size>1</Size></Contents></ListBucketResult>';
 
+describe("a command's setting for the archive's key file", () => {
+  it('must not be empty, because the command would then trust plain objects', async () => {
+    const environment = createRealEnvironment();
+    for (const setting of [{ variables: { SHIPLOG_ARCHIVE_KEY_FILE: '' } }, { variables: {}, keyFile: '' }]) {
+      const refusal = await rejectionOf(openArchiveStore('file:///backup', { environment, ...setting }));
+      expect(refusal.message).to.include('is empty');
+    }
+  });
+});
+
 describe('an archive in a bucket with a private CA', () => {
   let directory: string;
   let ca: TestCa;

@@ -152,7 +152,7 @@ describe('a pair under systemd', () => {
       await host.guest.pullPlug();
       await host.guest.powerOn();
       await pair.untilReady();
-      await whileCounting(host.guest, async (writer) => {
+      await whileCounting(await host.gateway(), async (writer) => {
         await host.guest.run('systemctl restart shiplog-redis');
         await writer.untilMoreWrites();
         await pair.underWrites(async ({ primary }) => {
@@ -163,7 +163,7 @@ describe('a pair under systemd', () => {
 
     it('rotates tokens without a failed write', async () => {
       const oldToken = readFileSync(lab.clientAccess().tokenFile, 'utf8');
-      await whileCounting(host.guest, () =>
+      await whileCounting(await host.gateway(), () =>
         pair.underWrites(async () => {
           await lab.type('bin/shiplog init rotate-token client-write replication');
           await onBoth((machine) => machine.install());

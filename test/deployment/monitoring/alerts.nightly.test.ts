@@ -102,7 +102,8 @@ describe('Prometheus, with our configuration and real nodes', () => {
   async function whileQueuesRun(work: () => Promise<void>): Promise<void> {
     const tokenFile = join(cluster.directory, 'admin.token');
     await writeFile(tokenFile, secretOf('admin'));
-    await using gateway = await spawnGateway([a, b], '--token-file', tokenFile, '--ca-file', ca.certFile);
+    const access = ['--token-file', tokenFile, '--ca-file', ca.certFile, '--no-password'];
+    await using gateway = await spawnGateway([a, b], ...access);
     using sender = new Wire(gateway.port);
     using worker = new Wire(gateway.port);
     worker.socket.write('BRPOP idle 0\r\n');

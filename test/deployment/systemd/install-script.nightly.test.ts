@@ -62,7 +62,7 @@ describe('the install scripts', () => {
     checkout = onMachine('program');
     mkdirSync(join(checkout, 'bin'), { recursive: true });
     chmodSync(folder.userFile('program/bin/shiplog', '#!/bin/sh\n'), 0o755);
-    await folder.init('10.0.0.1', '10.0.0.2', '--archive', '/srv/archive');
+    await folder.init('10.0.0.1', '10.0.0.2', '--archive', '/srv/archive', '--manual-failover');
   });
   afterEach(() => folder.remove());
 
@@ -331,6 +331,7 @@ describe('the install scripts', () => {
       expect(install('active', ['--uninstall']).stdout).to.include('stays in /var/lib/shiplog/node1');
       expect(read('calls')).to.include('stop shiplog@node1').and.include('disable shiplog@node1');
       expect(readdirSync(onMachine('etc/shiplog'))).to.have.members([
+        'archive-keys',
         'ca.pem',
         'tokens',
         'node2.json',
@@ -409,6 +410,7 @@ describe('the install scripts', () => {
 
     describe('for the gateway', () => {
       const SOCKET_LINK = 'etc/systemd/system/sockets.target.wants/shiplog-redis.socket';
+      const NO_PASSWORD = 'etc/systemd/system/shiplog-redis.service.d/00-no-password.conf';
       const GATEWAY = { script: '[ $1 != redis ] || echo --url-file' };
 
       beforeEach(async () => {
@@ -416,11 +418,58 @@ describe('the install scripts', () => {
         await give('1.0.0', GATEWAY);
       });
 
-      function moveToOtherPort(): void {
+      function moveToOtherPort(flags = ''): void {
         const dropIns = 'etc/systemd/system/shiplog-redis.service.d';
         mkdirSync(onMachine(dropIns), { recursive: true });
-        folder.userFile(`${dropIns}/port.conf`, '[Service]\nEnvironment="GATEWAY_FLAGS=--port 6390"\n');
+        folder.userFile(
+          `${dropIns}/port.conf`,
+          `[Service]\nEnvironment="GATEWAY_FLAGS=--port 6390 ${flags}"\n`,
+        );
       }
+
+      /** Installs the gateway with a unit that passes no password, as that of release 1.2. */
+      async function installWithoutPassword(): Promise<void> {
+        const unit = 'client/shiplog-redis.service';
+        writeFileSync(
+          folder.path(unit),
+          folder.read(unit).replaceAll(/^Environment="PASS.*|\$PASSWORD_FLAGS/gm, ''),
+        );
+        install('active', [], 'client');
+        await give('1.1.0', GATEWAY);
+      }
+
+      it('gives a new gateway the password, also after an upgrade', async () => {
+        expect(install('active', [], 'client').stdout).to.include('/etc/shiplog-client/redis.password');
+        await give('1.1.0', GATEWAY);
+        expect(install('active', [], 'client').status).to.equal(0);
+        expect(read('etc/shiplog-client/redis.password')).to.equal(folder.read('client/redis.password'));
+        expect(installation()).not.to.include.keys(NO_PASSWORD);
+      });
+
+      it('leaves an installed gateway without a password, and says how to close it until that is done', async () => {
+        await installWithoutPassword();
+        expect(install('active', [], 'client').stderr).to.include(`rm /${NO_PASSWORD}`);
+        expect(read(NO_PASSWORD)).to.include('PASSWORD_FLAGS=\nEnvironment=SHIPLOG_NO_PASSWORD=true\n');
+        rmSync(onMachine(NO_PASSWORD));
+        await give('1.2.0', GATEWAY);
+        expect(install('active', [], 'client').stderr).not.to.include('has no password');
+        expect(installation()).not.to.include.keys(NO_PASSWORD);
+      });
+
+      it("does the same when a node's upgrade changes the gateway's program", async () => {
+        await installWithoutPassword();
+        expect(install('0').status).to.equal(0);
+        expect(read(NO_PASSWORD)).to.include('SHIPLOG_NO_PASSWORD=true');
+      });
+
+      it('does not open an installed gateway that has a password of its own', async () => {
+        await installWithoutPassword();
+        moveToOtherPort('--password-file /etc/own');
+        expect(install('active', [], 'client').stderr).not.to.include('has no password');
+        expect(read(NO_PASSWORD))
+          .to.match(/^Environment=PASSWORD_FLAGS=\n$/m)
+          .and.not.include('NO_PASSWORD');
+      });
 
       it('leaves nothing if the port is taken', () => {
         expectUndone('1', 'port is taken', 'client');

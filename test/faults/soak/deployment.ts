@@ -55,7 +55,7 @@ export class Deployment {
     site.variables['AWS_SHARED_CREDENTIALS_FILE'] = join(site.home, 'aws-credentials');
     const addresses = nodes.map(({ address }) => address).join(' ');
     const bucket = `--bucket 's3://backups/soak?endpoint=${BUCKET_ORIGIN}'`;
-    await site.type(`bin/shiplog init ${addresses} ${bucket} ${this.isEncrypted ? '--encrypt-archive' : ''}`);
+    await site.type(`bin/shiplog init ${addresses} ${bucket} ${this.isEncrypted ? '' : '--plain-archive'}`);
 
     const folder = join(site.home, 'shiplog-cluster');
     for (const { name } of nodes) {
@@ -65,7 +65,7 @@ export class Deployment {
         JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...settings }, null, 2),
       );
     }
-    appendFileSync(join(folder, 'client/redis.env'), `GATEWAY_FLAGS=${GATEWAY_FLAGS}\n`);
+    appendFileSync(join(folder, 'client/redis.env'), `GATEWAY_FLAGS=${GATEWAY_FLAGS}\nPASSWORD_FLAGS=\n`);
 
     await Promise.all(nodes.map((node) => node.install(node.name, 'install.sh')));
     await this.untilReady();

@@ -30,7 +30,7 @@ describe('the figures of job queues', () => {
       'queue-stuck-ms': '5s',
     });
     primary.accessToken = replica.accessToken = secretOf('admin');
-    gateway = await spawnGateway([primary, replica], '--token-file', `${directory}/admin`);
+    gateway = await spawnGateway([primary, replica], '--no-password', '--token-file', `${directory}/admin`);
     [sender, worker] = [new Wire(gateway.port), new Wire(gateway.port)];
     await sender.call('rpush', 'stuck', 'a', 'b', 'c');
     await eventually(async () => (await queueOf('stuck')) !== undefined);
@@ -186,7 +186,12 @@ describe('the figures of job queues', () => {
   });
 
   it('raise no count of refusals on a replica that a gateway asks first (slow)', async () => {
-    await using second = await spawnGateway([replica, primary], '--token-file', `${cluster.directory}/admin`);
+    await using second = await spawnGateway(
+      [replica, primary],
+      '--no-password',
+      '--token-file',
+      `${cluster.directory}/admin`,
+    );
     using wire = new Wire(second.port);
     await eventually(async () => {
       await wire.call('get', 'hot');

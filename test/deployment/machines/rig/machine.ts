@@ -33,6 +33,12 @@ export class Machine {
     return this.guest.run('sh client/install-gateway.sh');
   }
 
+  /** Returns what an application needs to reach the gateway. */
+  async gateway(): Promise<Pick<Guest, 'forward'> & { readonly password: string }> {
+    const password = await this.guest.run('cat /etc/shiplog-client/redis.password');
+    return { forward: (port) => this.guest.forward(port), password: password.trim() };
+  }
+
   /** Resolves as soon as systemd calls the node started. */
   async reboot(): Promise<void> {
     await this.guest.reboot();

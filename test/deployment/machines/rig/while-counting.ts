@@ -8,13 +8,16 @@ const GATEWAY_PORT = 6379;
 
 /** Runs `action` while a Redis client increments a counter through the host's gateway. Each must count once. */
 export async function whileCounting(
-  host: Pick<Guest, 'forward'>,
+  host: Pick<Guest, 'forward'> & { readonly password?: string },
   action: (writer: Writer) => Promise<void>,
   intervalMs?: number,
 ): Promise<void> {
   await using resources = new AsyncDisposableStack();
   resources.use(await host.forward(GATEWAY_PORT));
-  const redis = resources.adopt(new Redis(GATEWAY_PORT, '127.0.0.1'), (client) => client.disconnect());
+  const redis = resources.adopt(
+    new Redis({ host: '127.0.0.1', port: GATEWAY_PORT, ...(host.password && { password: host.password }) }),
+    (client) => client.disconnect(),
+  );
   const key = randomUUID();
   let count = 0;
   await using writer = new Writer(async () => {

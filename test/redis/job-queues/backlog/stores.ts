@@ -164,7 +164,9 @@ async function startPair(
       await outputOf(LAUNCHER, 'import', ...copy, ...target);
     }
   }
-  const gateway = resources.use(await spawnGateway(nodes, '--token-file', `${directory}/queues`));
+  const gateway = resources.use(
+    await spawnGateway(nodes, '--no-password', '--token-file', `${directory}/queues`),
+  );
   const logs = (): string => [...nodes.map(({ stderr }) => stderr), gateway.server.output].join('\n');
   await preload?.(gateway.port);
   return { port: gateway.port, nodes, logs };
