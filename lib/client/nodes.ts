@@ -4,6 +4,7 @@
  */
 import { CodedError, isShiplogError } from '../base/coded-error.ts';
 import { SEES_FILLS_HEADER } from '../protocol/eviction-bound.ts';
+import { READ_HEADER } from '../protocol/read-level.ts';
 import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, type RequestLane, resultOf } from './calls/calls.ts';
 import { sendResolution } from './calls/resolution.ts';
@@ -49,7 +50,9 @@ export interface NodesOptions {
    * do not see these requests. The option `fetch` overrides it.
    */
   readonly nodeSockets?: boolean | undefined;
-  /** Makes reads show the writes of other clients too, in a cluster at `ackDefault: "step"`. */
+  /** Lets a node that can't reach the primary answer reads with old data. By default, such a read fails. */
+  readonly allowStale?: boolean | undefined;
+  /** Refuses answers that may be old, even from a node whose option `readDefault` allows them. */
   readonly fresh?: boolean | undefined;
   /** Makes each write wait for this client's earlier writes of the same keys, also for those that are still awaited. */
   readonly ordered?: boolean | undefined;
@@ -77,6 +80,7 @@ export class Nodes {
     sendResolution(resolution, (call) => this.#call(call, deadline)),
   );
   readonly #isFresh: boolean;
+  readonly #allowsStale: boolean;
   readonly #seesFills: boolean;
   readonly #isOrdered: boolean;
   readonly #abortGraceMs: number;
@@ -102,6 +106,7 @@ export class Nodes {
     this.#plainChannel = nodeHttp && !this.#hasOwnFetch ? nodeChannel(fetching) : fetching;
     this.#context = this.#contextOf(urls, options);
     this.#isFresh = fresh;
+    this.#allowsStale = options.allowStale === true && !fresh;
     this.#seesFills = seesFills;
     this.#isOrdered = options.ordered === true;
     this.#abortGraceMs = options.abortGrace === undefined ? 0 : msOf(options.abortGrace);
@@ -207,6 +212,7 @@ export class Nodes {
     }
     const headers: Record<string, string> = { ...request.headers };
     if (needsStep && this.#seesFills) headers[SEES_FILLS_HEADER] = 'true';
+    if (laneName === 'read' && (this.#allowsStale || request.mayBeStale)) headers[READ_HEADER] = 'any';
     let retried: RetriedRequest<Result> | undefined;
     const noteEnd =
       this.#isOrdered && writtenKeys

@@ -138,6 +138,7 @@ describe('the client, with values that are bytes,', () => {
   it('gives out copies of the values in an embedded replica', async () => {
     await using own = await openReplica({ follow: node.url, dataDir: join(cluster.directory, 'embedded') });
     await own.set('embedded', BINARY);
+    expect((await fetch(`${own.url}/get/embedded?read=step`)).status, 'in step').to.equal(200);
     (await own.getBytes('embedded'))!.fill(1);
     const laterTurn = new Promise((resolve) => setImmediate(resolve, 'a later turn'));
     expect(await Promise.race([own.getBytes('embedded'), laterTurn])).to.deep.equal(BINARY);

@@ -238,9 +238,9 @@ describe('the client', () => {
       await using own = await openReplica({
         follow: primary.url,
         dataDir: join(cluster.directory, 'embedded'),
-        ackDefault: 'step',
       });
       await own.set('embedded', 'w', { ttl: '1h' });
+      expect((await fetch(`${own.url}/get/before?read=step`)).status, 'in step').to.equal(200);
       expect(await own.entry('embedded')).to.deep.equal(await connect(primary.url).entry('embedded'));
       expect(
         await Promise.race([

@@ -39,7 +39,7 @@ export interface CallRequest extends HttpRequest {
   readonly mayBeAbsent?: true;
   /** Set this if the caller reads the response as it arrives, so that the call's signal has to end it at once. */
   readonly isStreamed?: true;
-  /** Set this for a read of values that never change. A `fresh` client then takes the answer of any node. */
+  /** Set this for a read of values that never change. The client then takes the answer of any node. */
   readonly mayBeStale?: true;
   /** By default, `isWrite` decides the lane. */
   readonly lane?: RequestLane;

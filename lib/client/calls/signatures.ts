@@ -56,7 +56,7 @@ const TRANSPORT = { fetch: ANY, nodeHttp: ANY, nodeSockets: ANY, abortGrace: ANY
 
 export const CONNECT = {
   takes: { urls: ANY },
-  options: { ...ACCESS, ...TRANSPORT, timeout: ANY, fresh: ANY, ordered: ANY },
+  options: { ...ACCESS, ...TRANSPORT, timeout: ANY, allowStale: ANY, fresh: ANY, ordered: ANY },
 } as const satisfies Signature;
 
 const READ = { takes: { key: KEY }, options: CALL };

@@ -44,6 +44,14 @@ describe('the check whether a node is behind', () => {
     expect(context.said.stderr).to.equal('');
   });
 
+  it('warns of a replica that refuses stale reads only if the command accepts them', async () => {
+    const node = nodeWith({ ...replica(60_000), readDefault: 'current' });
+    await checkLag(context, node, {});
+    expect(context.said.stderr).to.equal('');
+    await checkLag(context, node, { allowStale: true });
+    expect(context.said.stderr).to.include('b may be behind');
+  });
+
   it('needs the status only for --fail-if-behind', async () => {
     const node = { status: () => Promise.reject(new Error('refused')) };
     await checkLag(context, node, {});
