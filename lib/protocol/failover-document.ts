@@ -59,3 +59,5 @@ export interface FailoverPauseOutcome {
 
 /** Begins the log line and the remark of `status` about obstacles. */
 export const NO_FAILOVER = 'automatic failover is not possible now';
+/** A restarted primary logs this while it verifies its data. */
+export const NO_WRITES_YET = 'this node takes no writes yet: it may not be the primary';

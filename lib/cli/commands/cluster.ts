@@ -6,7 +6,7 @@ import { relative, resolve } from 'node:path';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { NO_FAILOVER } from '../../protocol/failover-document.ts';
+import { NO_FAILOVER, NO_WRITES_YET } from '../../protocol/failover-document.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
@@ -247,8 +247,9 @@ class LocalCluster {
         // Hide a node's warnings while the cluster shuts down, because every node then warns that it has lost
         // its peers.
         if (this.#isStopping()) return;
-        // No failover is possible until the replicas have started. The banner names an obstacle that lasts.
-        if (this.#phase === 'starting' && line.startsWith(NO_FAILOVER)) return;
+        // Both are normal until the replicas have started. The banner names an obstacle that lasts.
+        const isNormal = line.startsWith(NO_FAILOVER) || line.startsWith(NO_WRITES_YET);
+        if (this.#phase === 'starting' && isNormal) return;
         terminal.note(`${terminal.colors.yellow(plan.name)}  ${printable(line)}`);
       },
     });

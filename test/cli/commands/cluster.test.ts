@@ -39,7 +39,7 @@ describe('cluster', () => {
       expect(serveFlags(nodes[1]!).join(' ')).to.include('--follow http://127.0.0.1:4455');
     });
 
-    it('gives all nodes one arbiter beside their data, but only with --auto-failover', () => {
+    it('gives all nodes one arbiter beside their data, but only with automatic failover', () => {
       const input = { replicas: 1, port: 4455, dataDirectory: '/my data' };
       expect(planCluster(input).flatMap(serveFlags)).to.not.include('--arbiter');
       for (const node of planCluster({ ...input, hasAutoFailover: true })) {
@@ -77,7 +77,6 @@ describe('cluster', () => {
         PATH: '/bin',
       };
       expect(serveVariables(variables)).to.deep.equal({
-        SHIPLOG_ACK_DEFAULT: 'step',
         SHIPLOG_ARCHIVE_MAX_BYTES: '1GiB',
         SHIPLOG_LOG_LEVEL: 'debug',
         PATH: '/bin',
@@ -367,9 +366,8 @@ describe('cluster', () => {
       expect(await readdir(join(directory, 'data'))).to.deep.equal(['primary.log']);
     });
 
-    it('shows how to kill the primary with --auto-failover, and starts it again (slow)', async () => {
-      context = createTestContext({ PATH: process.env['PATH'] ?? '' });
-      const running = runIn(context, '--auto-failover');
+    it('shows how to kill the primary, and starts it again (slow)', async () => {
+      const running = run();
       await until(areReady);
       expect(context.said.stderr).to.not.include('not possible');
       process.kill(Number(/kill -9 (\d+)/.exec(context.said.stderr)![1]), 'SIGKILL');
@@ -381,8 +379,9 @@ describe('cluster', () => {
       expect(await isAnswering(port)).to.equal(false);
     });
 
-    it('goes on without a node that is killed later, and says so in the end (slow)', async () => {
-      const running = run();
+    it('goes on without a killed node with --no-auto-failover, and says so in the end (slow)', async () => {
+      context = createTestContext({ PATH: process.env['PATH'] ?? '' });
+      const running = runIn(context, '--no-auto-failover');
       await until(areReady);
       await fetch(`http://127.0.0.1:${port}/crash`).catch(() => {});
       await until(() => context.said.stderr.includes('primary ended (SIGKILL)'));

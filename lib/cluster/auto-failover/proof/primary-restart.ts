@@ -4,6 +4,7 @@ import type { Environment } from '../../../env/environment.ts';
 import { LogOnce } from '../../../env/observe/log-once.ts';
 import type { Logger } from '../../../env/observe/logger.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
+import { NO_WRITES_YET } from '../../../protocol/failover-document.ts';
 import { mayHoldEarlyGroup, membersInDoubt } from '../../promotion/early-group-holder.ts';
 import type { Fencing } from '../../promotion/fencing.ts';
 import type { PeerState } from '../../promotion/peer-state.ts';
@@ -46,10 +47,7 @@ export class PrimaryRestart {
 
   constructor(dependencies: PrimaryRestartDependencies) {
     this.#dependencies = dependencies;
-    this.#waiting = new LogOnce(
-      dependencies.logger,
-      'this node takes no writes yet: it may not be the primary',
-    );
+    this.#waiting = new LogOnce(dependencies.logger, NO_WRITES_YET);
     this.#earlyGroup = new EarlyGroupRecovery(dependencies);
   }
 
