@@ -29,7 +29,7 @@ describe('the options of automatic failover', () => {
     }
     for (const ackDefault of ['local', 'memory']) {
       expect(() => configOf({ arbiter, ackDefault })).to.throw(
-        /^--arbiter: .* get \w+: .*--ack-default step$/,
+        /^--arbiter: .* get \w+: remove ackDefault, or set ackMinimum to step$/,
       );
     }
   });

@@ -43,7 +43,7 @@ describe('ConfigReloader', () => {
     await writeFile(file, '{"arbiter": "file:///arbiter", "ackDefault": "step"}');
     await startWatch({});
     const changed = nextChange();
-    await writeFile(file, '{}');
+    await writeFile(file, '{"ackDefault": "local"}');
     const { needsRestart, config } = await changed;
     expect(needsRestart).to.have.members(['arbiter', 'ackDefault']);
     expect(config.ackDefault).to.equal('step');

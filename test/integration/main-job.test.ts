@@ -88,13 +88,15 @@ describe('the main job', () => {
     expect(checked).to.equal(3 * 8 * 40);
   });
 
-  it('goes on being read on every replica with the primary killed and its data directory moved away', async () => {
+  it('has its data on every replica, with the primary killed and its data directory moved away', async () => {
     await primary.kill();
     await rename(primary.dataDirectory, `${primary.dataDirectory}.gone`);
     for (const node of [replica, replica2]) {
-      const get = await jsonGet(node);
+      const get = await node.request('GET', '/get/key?read=any', { headers: { accept: 'application/json' } });
       expect([get.status, get.body], node.name).to.deep.equal([200, '"value"']);
-      for (const index of [0, 1, 2]) expect(await node.get(`key${index}`)).to.equal('val1');
+      for (const index of [0, 1, 2]) {
+        expect(await node.request('GET', `/get/key${index}?read=any`)).to.include({ body: 'val1' });
+      }
       const write = await node.request('POST', '/set/other', {
         headers: { 'content-type': 'text/plain' },
         body: 'x',

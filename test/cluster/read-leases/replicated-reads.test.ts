@@ -13,7 +13,7 @@ describe('a primary with an arbiter and a write that its replica lacks', () => {
 
   beforeEach(async () => {
     ({ cluster, a, b } = await ArbitratedCluster.of(2));
-    calls = new StampedCalls(a.node, cluster.clock);
+    calls = new StampedCalls(a.node, cluster.clock, { acceptsStale: true });
     await cluster.expectWritten(a, 'old');
     replicatedLsn = a.node.reads.visiblePosition().lsn;
     cluster.isolate(a);
@@ -36,7 +36,12 @@ describe('a primary with an arbiter and a write that its replica lacks', () => {
     expect(String(await cluster.clock.until(reading))).to.include('not-ready');
   });
 
-  it('shows that write with a warning if it stays cut off, and then without a wait', async () => {
+  it('shows that write to no plain read if it stays cut off', async () => {
+    const reading = rejectionOf(new StampedCalls(a.node, cluster.clock).get('new'));
+    expect(String(await cluster.clock.until(reading))).to.include('not-in-step');
+  });
+
+  it('shows that write at read=any with a warning if it stays cut off, and then without a wait', async () => {
     expect(await cluster.clock.until(calls.get('new'))).to.include({ stamp: 'alone' });
     expect(await calls.get('new')).to.include({ stamp: 'alone' });
   });

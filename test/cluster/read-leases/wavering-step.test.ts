@@ -10,6 +10,7 @@ describe('a read that waits for a replica on the primary', () => {
       node: { environment: { clock: new RealClock() } },
       role: { state: 'primary' },
       generation: { engine: { visibleLsn: 2 }, downstream: { leases } },
+      upstream: {},
       keepsStep: () => true,
       minAppliedChanges: new Broadcast(),
     } as unknown as LeasedReadsOptions);

@@ -152,7 +152,7 @@ describe('the tail of an old primary', () => {
     await untilMembers(cluster, 3, a, b, c);
     await cluster.clock.advance(2_000);
     const write = await cutOffAndWrite(pair);
-    expect(write.outcome).to.equal('answered');
+    await cluster.clock.untilTrue(() => write.outcome === 'answered', 2_000);
     c.kill();
     a.kill();
     await replace(pair, FORCE);

@@ -18,4 +18,9 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     difference: String.raw`new: values.evict[] requires pattern ^[^,*\s]+=[0-9.]+ ?(B|KiB|MiB|GiB)(,all|,async|,spare=[0-9.]+ ?[a-z]+)*$`,
     reason: 'The pattern gained a suffix, and still matches every value that it matched.',
   },
+  {
+    difference: 'lost: option ackDefault defaults to "local"',
+    reason:
+      'At that level, a crash of the primary lost acknowledged writes. The changelog has the upgrade step.',
+  },
 ];
