@@ -23,4 +23,8 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     reason:
       'At that level, a crash of the primary lost acknowledged writes. The changelog has the upgrade step.',
   },
+  {
+    difference: 'lost: values.antiAffinity defaults to "preferred"',
+    reason: 'A new install requires separate machines. An upgrade keeps the installed rule.',
+  },
 ];
