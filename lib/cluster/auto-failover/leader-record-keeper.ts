@@ -5,18 +5,23 @@
  * - Grow last: the primary waits for a replica, lets it catch up, and only then swaps it in.
  * - Doubt: after a restart or a swap without an answer, the primary stops waiting for no replica until the
  *   record's version has moved. No earlier swap can take effect after that.
+ *
+ * While the log grows, the primary also advances the record's position. No write waits for that.
  */
+import { COMMANDS } from '../../base/installation.ts';
 import type { Logger } from '../../env/observe/logger.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { RoleChange } from '../promotion/change-lock.ts';
+import { describeRollback } from '../promotion/claim-plan.ts';
 import type { Fencing } from '../promotion/fencing.ts';
 import type { NodeFacts } from '../promotion/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
-import { type LeaderRecord, isNewer } from '../record/leader-record.ts';
+import { type LeaderRecord, isNewer, lacksPosition } from '../record/leader-record.ts';
 import { type VersionedReading, describeReading, hasVersion } from '../record/reading.ts';
-import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
+import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import { assertHolderSwap } from './assert-swap.ts';
@@ -24,7 +29,11 @@ import { type HolderFacts, planHolders, replicasToAwait } from './holder-plan.ts
 import type { Proof } from './proof/proof.ts';
 import { type ReplicaSurveyDependencies, nameOf, surveyReplicas } from './replica-survey.ts';
 
+/** A rollback that loses only this much may go unnoticed. A shorter interval costs more writes of the arbiter. */
+const POSITION_INTERVAL_MS = 10_000;
+
 export interface LeaderRecordKeeperDependencies extends ReplicaSurveyDependencies {
+  readonly clock: Clock;
   readonly assertRule: AssertRule;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'identity'>;
@@ -49,6 +58,7 @@ export class LeaderRecordKeeper {
   readonly #dependencies: LeaderRecordKeeperDependencies;
   #knowledge: Knowledge = { kind: 'doubt' };
   #waitReason: string | undefined;
+  #positionDueMs = Number.NEGATIVE_INFINITY;
 
   constructor(dependencies: LeaderRecordKeeperDependencies) {
     this.#dependencies = dependencies;
@@ -101,7 +111,7 @@ export class LeaderRecordKeeper {
     await file.save();
   }
 
-  /** Brings the leader record up to date, with at most one swap. Returns true if it has stored a record. */
+  /** Brings the leader record up to date, with at most one swap. Returns true if it has stored a new record. */
   async keep(): Promise<boolean> {
     const { register, file, proof, assertRule } = this.#dependencies;
     assertRule('proof', proof.isProven || !this.#isInCharge);
@@ -128,8 +138,22 @@ export class LeaderRecordKeeper {
     const plan = planHolders(facts);
     if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);
     if (plan.kind === 'wait') this.#waitReason = plan.reason;
+    if (plan.kind === 'rest') await this.#advancePosition(reading, epoch);
     if (plan.kind === 'swap' && this.#dropsHolderAhead(plan.replicas)) return false;
     return plan.kind === 'swap' && (await this.#swap(reading, epoch, plan.replicas));
+  }
+
+  /** The position is one that all holders have, so it never keeps one of them from taking over. */
+  async #advancePosition(reading: VersionedReading, epoch: EpochRef): Promise<void> {
+    const { clock, facts, generation, register } = this.#dependencies;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#positionDueMs || reading.kind !== 'current') return;
+    const lsn = Math.min(this.#endLsn, generation.downstream?.leases.holdersLsn ?? -1);
+    if (lsn <= (reading.record.position?.lsn ?? 0)) return;
+    // Writes may soon wait for a successor's swap, or for the removal of a holder. This one must not delay them.
+    if (facts.state !== 'primary' || this.#isUrgent) return;
+    const isStored = await register.advance(reading, { epochId: epoch.id, lsn });
+    this.#positionDueMs = isStored ? nowMs + POSITION_INTERVAL_MS : clock.monotonicMs() + IDLE_INTERVAL_MS;
   }
 
   /**
@@ -165,8 +189,8 @@ export class LeaderRecordKeeper {
   }
 
   /**
-   * Fences this node if a leader record shows that another node has taken over. An arbiter's failure never
-   * does.
+   * Fences this node if a leader record shows that another node has taken over, or that this log has lost
+   * writes. An arbiter's failure never does.
    */
   stepDownIfReplaced(): boolean {
     const epoch = this.#epoch!;
@@ -179,12 +203,28 @@ export class LeaderRecordKeeper {
     if (known === null) return false;
     const isSuperseded = known.epoch.id !== epoch.id && known.epoch.number >= epoch.number;
     const isCloned = this.#knowledge.kind === 'certain' && isNewer(known, this.#knowledge.record);
-    if (!isSuperseded && !isCloned) return false;
+    if (!isSuperseded && !isCloned) return this.#stepDownIfRolledBack(epoch);
     fencing.fence(
       'superseded',
       isSuperseded
         ? `the arbiter names ${nameOf(known.primary, members)} as the primary of epoch ${known.epoch.number}`
         : "another process with this node's id has written the arbiter's record",
+    );
+    coordinator.wake();
+    return true;
+  }
+
+  #stepDownIfRolledBack(epoch: EpochRef): boolean {
+    const { register, facts, fencing, coordinator } = this.#dependencies;
+    const record = register.lastRead;
+    // A record of an earlier epoch does not bind a primary that was promoted by force.
+    if (record?.epoch.id !== epoch.id) return false;
+    const own = facts.peerState();
+    if (!lacksPosition(own, record)) return false;
+    fencing.fence(
+      'lost-data',
+      `${describeRollback(own, record)}. Start a node that has those writes, or put the newer disk back. ` +
+        `If they are gone for good, run ${COMMANDS.promote} ${own.url} --force --accept-loss unknown`,
     );
     coordinator.wake();
     return true;

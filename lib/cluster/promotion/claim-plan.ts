@@ -3,7 +3,7 @@
  * the same rule. This module is pure.
  */
 import type { PeerState } from './peer-state.ts';
-import type { LeaderRecord } from '../record/leader-record.ts';
+import { type LeaderRecord, lacksPosition } from '../record/leader-record.ts';
 import { type Reading, type VersionedReading, describeReading } from '../record/reading.ts';
 
 export interface ClaimFacts {
@@ -30,6 +30,14 @@ export type ClaimPlan =
   | { readonly kind: 'unrecorded' }
   | { readonly kind: 'objection'; readonly reason: string };
 
+/** Tells an operator about a holder whose log lacks the record's position. */
+export function describeRollback({ name, end }: PeerState, { position }: LeaderRecord): string {
+  return (
+    `the disk of ${name} is a clone, or was rolled back: it lacks writes that the arbiter knows of ` +
+    `(its log ends at LSN ${end.lsn}, the cluster's had reached ${position!.lsn})`
+  );
+}
+
 export function planClaim({ own, peers, reading, known, isSwitchover }: ClaimFacts): ClaimPlan {
   if (known === null && reading.kind === 'absent') {
     // Make the first leader record now, so that it can't be made by the old primary at the same time.
@@ -45,11 +53,14 @@ export function planClaim({ own, peers, reading, known, isSwitchover }: ClaimFac
     const reason = `the arbiter's record is of epoch ${record.epoch.number}, but epoch ${latestNumber} has begun`;
     return { kind: 'objection', reason };
   }
-  const hasEveryWrite =
-    record.holders.includes(own.nodeId) || (isSwitchover && record.epoch.id === epoch?.id);
+  const getsWholeLog = isSwitchover && record.epoch.id === epoch?.id;
+  const hasEveryWrite = record.holders.includes(own.nodeId) || getsWholeLog;
   if (!hasEveryWrite) {
     const reason = `the arbiter does not name ${own.name} as a holder of every acknowledged write, so it may lack some`;
     return { kind: 'objection', reason };
+  }
+  if (!getsWholeLog && lacksPosition(own, record)) {
+    return { kind: 'objection', reason: describeRollback(own, record) };
   }
   // The holders stay as they are. The new primary removes the old one later, like any holder without a lease.
   return { kind: 'swap', judged: reading, replicas: record.holders.filter((id) => id !== own.nodeId) };

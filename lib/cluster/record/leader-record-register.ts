@@ -3,7 +3,7 @@
  * time of each call, and keeps the latest record in `FailoverFile`. No method rejects: a failure becomes a
  * `Reading`.
  */
-import { type Arbiter, UnfitArbiterError } from '../../arbiter/arbiter.ts';
+import { type Arbiter, type SwapResult, UnfitArbiterError } from '../../arbiter/arbiter.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { endOfPauseMs } from '../../env/time/ticks.ts';
@@ -11,7 +11,13 @@ import { randomId } from '../../env/random.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { ArbiterCalls } from './arbiter-calls.ts';
 import type { FailoverFile } from './failover-file.ts';
-import { type LeaderRecord, LEADER_RECORD_URLS_MAX, encodeLeaderRecord } from './leader-record.ts';
+import {
+  type LeaderRecord,
+  LEADER_RECORD_URLS_MAX,
+  type RecordedPosition,
+  encodeLeaderRecord,
+  lacksPosition,
+} from './leader-record.ts';
 import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
 
 /** A verification takes several calls. */
@@ -27,7 +33,11 @@ export interface LeaderRecordRegisterOptions {
   readonly arbiter: Arbiter;
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly file: FailoverFile;
-  readonly facts: { readonly nodeId: string; readonly clusterId: string | null };
+  readonly facts: {
+    readonly nodeId: string;
+    readonly clusterId: string | null;
+    peerState(): Parameters<typeof lacksPosition>[0];
+  };
   readonly members: Pick<MemberList, 'all'>;
   readonly calls: Pick<ArbiterCalls, 'run' | 'runHedged'>;
 }
@@ -45,7 +55,7 @@ export class LeaderRecordRegister {
   #knownAtRead: LeaderRecord | null = null;
   /** The time at which the call that is under way began. */
   #calledMs: number | undefined;
-  #hasReadRecord = false;
+  #lastRead: LeaderRecord | undefined;
   #isVerified = false;
   #failedSwap: FailedSwap | undefined;
   /** Calls run one at a time, so that an older answer never replaces a newer one. */
@@ -72,7 +82,12 @@ export class LeaderRecordRegister {
    * any age.
    */
   get hasReadRecord(): boolean {
-    return this.#hasReadRecord;
+    return this.#lastRead !== undefined;
+  }
+
+  /** The last current record that this process has found in the arbiter. Its position is newer than `known`'s. */
+  get lastRead(): LeaderRecord | undefined {
+    return this.#lastRead;
   }
 
   /** Says why the last swap failed, as long as the leader record has not changed since. */
@@ -128,15 +143,11 @@ export class LeaderRecordRegister {
     replicas: readonly string[],
   ): Promise<LeaderRecord | undefined> {
     return this.#inTurn(async () => {
-      const { arbiter, calls, environment, file } = this.#options;
+      const { environment, file } = this.#options;
       const record = this.#nextRecord(judged, epoch, replicas);
       try {
         // Only one of two equal swaps can take effect. If the other reports a conflict, the nonce decides.
-        const result = await this.#timed(
-          calls.runHedged((signal) =>
-            arbiter.compareAndSwap(judged.version, encodeLeaderRecord(record), signal),
-          ),
-        );
+        const result = await this.#store(judged, record);
         if (result.kind === 'swapped') {
           file.noteRecord(record);
           this.#noteReading({ kind: 'current', record, version: result.version });
@@ -153,6 +164,28 @@ export class LeaderRecordRegister {
     });
   }
 
+  /**
+   * Stores the record of `judged` again with a later position. Nothing else changes, so it does no harm if the
+   * outcome stays unknown.
+   * @returns false unless the arbiter has confirmed the swap.
+   */
+  advance(judged: Reading & { kind: 'current' }, position: RecordedPosition): Promise<boolean> {
+    return this.#inTurn(async () => {
+      const record = { ...judged.record, position };
+      // `ArbiterCheck` reports an arbiter that takes no writes.
+      const result = await this.#store(judged, record).catch(() => undefined);
+      if (result?.kind === 'swapped') this.#noteReading({ kind: 'current', record, version: result.version });
+      return result?.kind === 'swapped';
+    });
+  }
+
+  #store(judged: VersionedReading, record: LeaderRecord): Promise<SwapResult> {
+    const { arbiter, calls } = this.#options;
+    return this.#timed(
+      calls.runHedged((signal) => arbiter.compareAndSwap(judged.version, encodeLeaderRecord(record), signal)),
+    );
+  }
+
   #nextRecord(
     judged: VersionedReading,
     { number, id }: LeaderRecord['epoch'],
@@ -164,6 +197,8 @@ export class LeaderRecordRegister {
     const holdersFirst = members.all.toSorted(
       (one, other) => Number(holders.includes(other.nodeId)) - Number(holders.includes(one.nodeId)),
     );
+    // Only a forced promotion leads to a primary that lacks the position. It has given those writes up.
+    const keepsPosition = judged.kind !== 'absent' && !lacksPosition(facts.peerState(), judged.record);
     return {
       clusterId: facts.clusterId!,
       sequence: Math.max(replacedSequence, this.known?.sequence ?? 0) + 1,
@@ -174,6 +209,7 @@ export class LeaderRecordRegister {
       pause: file.pause,
       urls: holdersFirst.slice(0, LEADER_RECORD_URLS_MAX).map(({ url }) => url),
       ...(this.known?.replaces && { replaces: this.known.replaces }),
+      ...(keepsPosition && judged.record.position && { position: judged.record.position }),
     };
   }
 
@@ -202,7 +238,7 @@ export class LeaderRecordRegister {
 
   #noteReading(reading: Reading): void {
     this.#reading = reading;
-    this.#hasReadRecord ||= reading.kind === 'current';
+    if (reading.kind === 'current') this.#lastRead = reading.record;
     this.#knownAtRead = this.known;
     this.#readMs = this.#options.environment.clock.monotonicMs();
     if ('version' in reading && reading.version !== this.#failedSwap?.version) this.#failedSwap = undefined;

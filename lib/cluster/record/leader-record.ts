@@ -1,18 +1,18 @@
 /**
- * Defines the leader record that the arbiter holds, and its text. Nothing in the record expires or is
- * renewed. A node replaces it by compare-and-swap, and only when the primary, the holders or the pause
- * change.
+ * Defines the leader record that the arbiter holds, and its text. Nothing in the record expires. A node
+ * replaces it by compare-and-swap when the primary, the holders or the pause change. In between, the primary
+ * only advances its `position`.
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
-import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { EpochHistory, EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import { MEMBER_URL } from '../membership/member-list.ts';
 import { PAUSE, type Pause } from './pause.ts';
 
 export interface LeaderRecord {
   readonly clusterId: string;
-  /** Rises with every swap, so that a node notices a leader record that was restored from a backup. */
+  /** Rises with every new record, so that a node notices a leader record that was restored from a backup. */
   readonly sequence: number;
   /** A random id. It makes each text unique, because some stores keep the version of an unchanged text. */
   readonly nonce: string;
@@ -27,6 +27,16 @@ export interface LeaderRecord {
   readonly urls: readonly string[];
   /** The ids of the clusters whose place this one has taken by restores. Their primaries fence themselves. */
   readonly replaces?: readonly string[] | undefined;
+  /**
+   * A recent position that every holder has fsynced, which exposes a rolled-back disk. It advances under the
+   * same `sequence` and `nonce`, so it is still the same record. Releases up to 1.2 ignore and drop it.
+   */
+  readonly position?: RecordedPosition | undefined;
+}
+
+export interface RecordedPosition {
+  readonly epochId: string;
+  readonly lsn: number;
 }
 
 const FORMAT = 1;
@@ -44,6 +54,7 @@ export const LEADER_RECORD: v.GenericSchema<unknown, LeaderRecord> = v.pipe(
     pause: PAUSE,
     urls: v.pipe(v.array(v.pipe(v.string(), v.regex(MEMBER_URL))), v.maxLength(LEADER_RECORD_URLS_MAX)),
     replaces: v.optional(v.pipe(v.array(ID), v.maxLength(REPLACED_CLUSTERS_MAX))),
+    position: v.optional(v.object({ epochId: ID, lsn: WHOLE_NUMBER })),
   }),
   v.check(({ primary, holders }) => holders.includes(primary) && new Set(holders).size === holders.length),
 );
@@ -67,6 +78,16 @@ export function parseLeaderRecord(text: string): LeaderRecord | string {
   if (format === undefined) return 'a text that is not a record of Shiplog';
   if (format !== FORMAT) return `a record of format ${format}, and this release reads format ${FORMAT}`;
   return validated(LEADER_RECORD, content) ?? 'a damaged record';
+}
+
+/** Returns true if the log lacks writes that, according to the record, every holder has. */
+export function lacksPosition(
+  { history, end }: { readonly history: EpochHistory; readonly end: LogPoint },
+  { position }: LeaderRecord,
+): boolean {
+  if (position === undefined) return false;
+  const epoch = history.find(position.epochId);
+  return epoch === undefined || (epoch.lastLsn ?? end.lsn) < position.lsn;
 }
 
 /**

@@ -1,6 +1,10 @@
 /** A memory cluster with an arbiter, and the questions that tests ask about it. */
 import { expect } from 'chai';
-import { type LeaderRecord, parseLeaderRecord } from '../../../lib/cluster/record/leader-record.ts';
+import {
+  type LeaderRecord,
+  encodeLeaderRecord,
+  parseLeaderRecord,
+} from '../../../lib/cluster/record/leader-record.ts';
 import type { WriteResult } from '../../../lib/services/write-api.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { AckLevel } from '../../../lib/protocol/ack-level.ts';
@@ -34,6 +38,11 @@ export class ArbitratedCluster extends MemoryCluster {
 
   get record(): LeaderRecord {
     return parseLeaderRecord(this.arbiter.stored!.text) as LeaderRecord;
+  }
+
+  /** Leaves the record as release 1.2 writes it. Only a holder or the archive can then expose a rollback. */
+  dropPosition(): void {
+    this.arbiter.overwrite(encodeLeaderRecord({ ...this.record, position: undefined }));
   }
 
   /** The names of the running nodes that take writes. */

@@ -80,7 +80,7 @@ describe("the holders in the arbiter's record", () => {
 
   it('let writes go on while only the arbiter is down', async () => {
     const { cluster, a, b } = await ArbitratedCluster.of(2);
-    const { stored } = cluster.arbiter;
+    const { nonce } = cluster.record;
     cluster.arbiter.fault = 'silent';
     await cluster.expectPrimariesToStay('a');
     await cluster.expectWritten(a, 'key');
@@ -88,7 +88,7 @@ describe("the holders in the arbiter's record", () => {
     expect([a, b].map(({ node }) => node.step.isSure)).to.deep.equal([true, true]);
     cluster.heal();
     await cluster.untilHealed(a, b);
-    expect(cluster.arbiter.stored).to.equal(stored);
+    expect(cluster.record.nonce).to.equal(nonce);
   });
 
   describe('with a replica whose disk is slow', () => {

@@ -28,6 +28,7 @@ async function rolledBackPair(
   if (hasArchive) await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
   a.kill();
   a.mount(image);
+  cluster.dropPosition();
   return pair;
 }
 
@@ -206,6 +207,7 @@ describe('a primary whose disk was rolled back', () => {
       await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
       a.kill();
       a.mount(image);
+      cluster.dropPosition();
       cluster.network.heal();
       cluster.arbiter.fault = fault;
       await a.start();
@@ -252,6 +254,7 @@ describe('a pair whose disks were both rolled back', () => {
     await cluster.expectWritten(a, 'late');
     await cluster.until(() => a.node.report.status().archive?.ageMs === 0);
     for (const machine of [a, b]) machine.kill();
+    cluster.dropPosition();
     for (const [machine, image] of images) {
       machine.mount(image);
       await machine.start();
