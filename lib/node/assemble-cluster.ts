@@ -36,6 +36,7 @@ import { LeasedReads } from '../cluster/read-leases/leased-reads.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { WriteProbe } from '../storage/write-probe.ts';
+import { strongerAck } from '../protocol/ack-level.ts';
 import { Acknowledgements, keepsStep as isStepConfigured } from '../write/acknowledgements.ts';
 import { GenerationSlot, type GenerationSlotOptions } from './generation-slot.ts';
 import type { NodeOptions } from './node-options.ts';
@@ -203,7 +204,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     upstream,
     upstreamAddress,
     replacement,
-    keepsStep,
+    defaultAck: () => strongerAck(live().ackDefault, live().ackMinimum),
     failoverReport: () => policy.report(),
     isArchiveContested: () => generation.current?.archiving?.isContested === true,
   });
@@ -285,7 +286,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
 
   const policy: FailoverPolicy =
     arbiter === undefined
-      ? manualFailover({ role, facts, fencing, earlyMark })
+      ? manualFailover({ role, facts, fencing, earlyMark, upstream })
       : new AutoFailover({
           arbiter,
           file: failoverFile!,

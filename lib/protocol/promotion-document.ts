@@ -53,6 +53,11 @@ export interface PromotionPlan {
   readonly refusal: PromotionRefusal | null;
   /** Warnings for the operator, such as which acknowledged writes may be lost. */
   readonly warnings: readonly string[];
+  /**
+   * Present if acknowledged writes may be lost: those after this time (ISO 8601), or after this position if no
+   * time is known.
+   */
+  readonly mayLoseAfter?: string;
 }
 
 export interface PromotionRefusal {

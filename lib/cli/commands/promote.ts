@@ -52,7 +52,7 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
       'Makes a replica the primary. The command shows its plan, and asks for confirmation before ' +
         'it changes anything. If the primary is reachable, the promotion is a switchover, which ' +
         'loses no writes. Otherwise it is a failover, which is refused if another node has newer ' +
-        'writes. To finish an interrupted promotion, run the command again.',
+        'writes, or if the replica may lack acknowledged writes. To finish an interrupted promotion, run the command again.',
     )
     .argument(
       '[url]',
@@ -78,7 +78,8 @@ export function addPromoteCommand(program: Command, context: CommandContext): vo
 A cluster with an arbiter, the outside store that records which node is the primary, fails over
 automatically. In such a cluster, use this command for a switchover, or when \`shiplog status\` reports that
 no automatic failover is possible. A failover then needs --force if the arbiter is down, or if the replica
-may lack acknowledged writes.
+may lack acknowledged writes. Without an arbiter, a failover needs --force unless the replica was in step when
+it last heard from the primary, and has run since.
 
 Examples:
   $ ${COMMANDS.promote} db2
@@ -389,7 +390,7 @@ class TableView implements PromotionView {
           `those after ${lost.afterPosition} through ${lost.throughPosition}; ` +
           'if a node that has them comes back, it moves them to a salvage file',
       );
-    } else if (kind === 'forced') {
+    } else if (kind === 'forced' && this.#plan?.mayLoseAfter === undefined) {
       terminal.note('No operation is known to be lost.');
     }
     const epochText = `epoch ${epoch.number}.${epochTagOf(epoch.id)}, from ${position} on`;
@@ -438,9 +439,10 @@ function differenceOf(member: PlannedMember, { target }: PromotionPlan): string 
   return member.behindTarget > 0 ? `${member.behindTarget} behind` : `${-member.behindTarget} ahead`;
 }
 
-function questionOf({ kind, target, primary }: PromotionPlan): string {
+function questionOf({ kind, target, primary, mayLoseAfter }: PromotionPlan): string {
   if (kind === 'switchover') return `Switch over from ${primary?.name ?? 'the primary'} to ${target.name}?`;
-  return kind === 'forced' ? `Promote ${target.name} by force?` : `Promote ${target.name}?`;
+  const risk = mayLoseAfter === undefined ? '' : `Writes after ${mayLoseAfter} may be lost. `;
+  return `${risk}Promote ${target.name}${kind === 'forced' ? ' by force' : ''}?`;
 }
 
 function commandFor(url: string): string {

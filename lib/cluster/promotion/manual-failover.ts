@@ -4,9 +4,11 @@ import { LIMITS } from '../../base/limits.ts';
 import type { FailoverPolicy } from '../failover-policy.ts';
 import { namesOf } from '../membership/member-list.ts';
 import type { EarlyMark } from '../replication/early-mark.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
 import type { Role } from '../role.ts';
 import { membersInDoubt } from './early-group-holder.ts';
 import type { Fencing } from './fencing.ts';
+import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { PeerState } from './peer-state.ts';
 
@@ -15,6 +17,7 @@ export interface ManualFailoverDependencies {
   readonly facts: NodeFacts;
   readonly fencing: Pick<Fencing, 'fence'>;
   readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
+  readonly upstream: Pick<UpstreamLink, 'notePrimaryAlive'>;
 }
 
 /** The policy of a node without an arbiter. Only an operator promotes, so it has almost nothing to do. */
@@ -23,6 +26,7 @@ export function manualFailover({
   facts,
   fencing,
   earlyMark,
+  upstream,
 }: ManualFailoverDependencies): FailoverPolicy {
   return {
     holders: undefined,
@@ -33,7 +37,11 @@ export function manualFailover({
     checks: () => [],
     status: () => null,
     report: () => undefined,
-    notePeer: () => {},
+    notePeer: (peer) => {
+      if (peer.state !== 'primary') return;
+      const { kind } = judgePeer(facts.peerState(), peer);
+      if (kind !== 'foreign' && kind !== 'behind') upstream.notePrimaryAlive();
+    },
     mayStreamEarly: () => false,
     servePeer: () => undefined,
     setPaused: () => {

@@ -28,6 +28,7 @@ import { isPrimary, isClone, mayGiveWay } from './find-clone.ts';
 import { mayFollow } from './following-plan.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
+import { mistakenFounding } from './mistaken-founding.ts';
 import type { NodeFacts } from './node-facts.ts';
 import { PeerQuestions, type PeerQuestionsDependencies } from './peer-questions.ts';
 import { type PeerState, knowsOlderPosition } from './peer-state.ts';
@@ -354,7 +355,11 @@ export class PromotionCoordinator {
         if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;
         this.fenceBehind(peer);
         return true;
-      case 'foreign':
+      case 'foreign': {
+        const reason = mistakenFounding(own, peer, this.#facts.founding);
+        if (reason !== undefined) this.#fence('lost-data', reason);
+        return reason !== undefined;
+      }
       case 'same-epoch':
       case 'behind':
         return false;

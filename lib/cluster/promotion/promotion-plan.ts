@@ -8,6 +8,7 @@
 import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
+import type { AckLevel } from '../../protocol/ack-level.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { type ClaimFacts, planClaim } from './claim-plan.ts';
 import type { Member } from '../membership/member-list.ts';
@@ -42,8 +43,8 @@ export interface PromotionFacts {
   /** True if this node is about to exit, though its state may not be `stopping` yet. */
   readonly isToldToStop?: boolean | undefined;
   readonly tableDamage?: string | null;
-  /** True if the node is configured for `ack=step`. */
-  readonly keepsStep: boolean;
+  /** The level of a write without `ack`. */
+  readonly defaultAck: AckLevel;
   /** True if this primary can't archive in its epoch, because another primary has used the archive. */
   readonly isArchiveContested?: boolean;
   /** Undefined if the node has no arbiter. */
@@ -146,6 +147,13 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
     }
     refusal = verdict;
   }
+  const mayLoseAfter = refusal === null ? startOfRisk(facts, kind) : undefined;
+  if (mayLoseAfter !== undefined) {
+    warnings.push(
+      `writes that the old primary acknowledged after ${mayLoseAfter} may be lost; ` +
+        'if it comes back, it moves them to a salvage file',
+    );
+  }
   if (kind === 'failover' && facts.refutation !== undefined) {
     warnings.push(`the disk of ${own.name} may be a clone, or rolled back: ${facts.refutation}`);
   }
@@ -168,6 +176,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       members: plannedMembers(facts),
       refusal,
       warnings,
+      ...(mayLoseAfter !== undefined && { mayLoseAfter }),
     },
   };
 }
@@ -270,7 +279,7 @@ function judgeFailover(
   announcedLsn: number,
   warnings: string[],
 ): PromotionRefusal | null {
-  const { own, answers, primaryNodeId } = facts;
+  const { own } = facts;
   if (own.history.current === undefined) return refuse('not-ready', `${own.name} holds no data yet`);
   const unlessForced = (why: string): PromotionRefusal => ({
     ...refuse('promotion-refused', why),
@@ -317,20 +326,58 @@ function judgeFailover(
         `Its old identity is still a member: after the promotion, run shiplog forget ${own.name}`,
     );
   }
-  if (primaryNodeId !== null && !answers.has(primaryNodeId) && primaryNodeId !== own.nodeId) {
+  if (isPrimarySilent(facts) && !mayHaveGoneOnAlone(facts)) {
     if (own.failover?.isProven === false) {
       warnings.push(
         `${own.name} has not been in step since it started: if its disk was rolled back, it may lack acknowledged writes`,
       );
-    } else if (facts.keepsStep) {
+    } else if (facts.arbiter?.reading.kind === 'current') {
       warnings.push(
-        'this loses nothing that was answered at ack=step without "Shiplog-Step: alone": ' +
-          `a replica in step has each such write, and no replica has more than ${own.name}`,
+        `this loses nothing that was answered at ack=step: the arbiter names ${own.name} as a holder of each such write`,
       );
     }
     warnings.push('writes that only the old primary has will be in its salvage file when it comes back');
   }
   return null;
+}
+
+function isPrimarySilent({ own, answers, primaryNodeId }: PromotionFacts): boolean {
+  return primaryNodeId !== null && primaryNodeId !== own.nodeId && !answers.has(primaryNodeId);
+}
+
+/** Returns true if the old primary is silent, and nothing has kept it from acknowledging writes without a replica. */
+function mayHaveGoneOnAlone(facts: PromotionFacts): boolean {
+  const { own, arbiter, defaultAck } = facts;
+  const needsReplica = defaultAck === 'all' || typeof defaultAck === 'number';
+  // A primary that has handed over to the target takes no writes until the target withdraws its vote.
+  const hasHandedOver =
+    own.isEnded &&
+    own.promises.some(({ kind, targetNodeId }) => kind === 'switchover' && targetNodeId === own.nodeId);
+  return isPrimarySilent(facts) && arbiter?.reading.kind !== 'current' && !needsReplica && !hasHandedOver;
+}
+
+/**
+ * Returns the last time at which the target's log is known to have had every acknowledged write. A replica
+ * with the same log may vouch for that. One with a shorter log has lost contact earlier, and knows too little.
+ */
+function lastInStepMs({ own, answers }: PromotionFacts): number | undefined {
+  const hasSameLog = (peer: PeerState): boolean =>
+    judgePeer(own, peer).kind === 'same-epoch' && peer.end.lsn === own.end.lsn;
+  return (
+    own.inStepAtMs ??
+    [...answers.values()].find((peer) => peer.inStepAtMs !== undefined && hasSameLog(peer))?.inStepAtMs
+  );
+}
+
+/** Returns the time or position after which the promotion may lose acknowledged writes, if it may lose any. */
+function startOfRisk(facts: PromotionFacts, kind: PromotionKind): string | undefined {
+  const { own } = facts;
+  const mayLose =
+    kind === 'forced' ? own.state !== 'primary' : kind === 'failover' && mayHaveGoneOnAlone(facts);
+  if (!mayLose) return undefined;
+  // The time is invalid, and `toJSON` returns null, if no replica was in step.
+  const time = kind === 'failover' ? new Date(lastInStepMs(facts) ?? Number.NaN).toJSON() : null;
+  return time ?? positionOf(own, own.end.lsn);
 }
 
 /**
@@ -400,7 +447,7 @@ function whyUncounted(facts: PromotionFacts): string | null {
       .join(', ');
     return (
       `${names} can't be asked, and may hold operations that ${own.name} lacks: ` +
-      `bring ${silent.length === 1 ? 'it' : 'them'} back and run this again, which loses nothing`
+      `bring ${silent.length === 1 ? 'it' : 'them'} back and run this again`
     );
   }
   const laterWitness = [own, ...peers].find(
@@ -410,6 +457,12 @@ function whyUncounted(facts: PromotionFacts): string | null {
     return (
       `${laterWitness.name} has heard of epoch ${laterWitness.heard!.epoch.number}, ` +
       `but ${own.name} has none of that epoch's writes`
+    );
+  }
+  if (mayHaveGoneOnAlone(facts) && lastInStepMs(facts) === undefined) {
+    return (
+      `${own.name} was not in step when it last heard from the primary, or has restarted since, so the primary ` +
+      `may have acknowledged writes after ${positionOf(own, own.end.lsn)} alone: start the primary again to keep them`
     );
   }
   return null;

@@ -238,7 +238,7 @@ export class Promotion {
       refutation: this.#dependencies.claims?.refutation,
       isToldToStop: this.#dependencies.claims?.isToldToStop,
       tableDamage: this.#facts.tableDamage,
-      keepsStep: this.#facts.keepsStep,
+      defaultAck: this.#facts.defaultAck,
       isArchiveContested: this.#facts.isArchiveContested,
       options: this.#options,
       haveVoted,

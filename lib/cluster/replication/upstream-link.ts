@@ -51,6 +51,7 @@ export class UpstreamLink {
    */
   #refusedMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeat: HeartbeatFrame | undefined;
+  #lastInStep: HeartbeatFrame | undefined;
   #grantedMs: number;
   #primaryHeartbeatMs = Number.NEGATIVE_INFINITY;
   #heldLsn = Number.POSITIVE_INFINITY;
@@ -80,7 +81,10 @@ export class UpstreamLink {
       version: node.version,
       neverTakesOver: node.neverTakesOver,
       longLeases: this.#options.longLeases,
-      onGrant: () => (this.#grantedMs = this.#nowMs()),
+      onGrant: () => {
+        this.#grantedMs = this.#nowMs();
+        this.notePrimaryAlive();
+      },
       onMembers: (list) => listener().onMembers(list),
       onMinAppliedLsn: (heldLsn) => {
         this.#noteHeld(heldLsn);
@@ -151,8 +155,25 @@ export class UpstreamLink {
   #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
     if (heartbeat.path.length === 1) this.#primaryHeartbeatMs = this.#nowMs();
+    if (heartbeat.path.length === 1) this.notePrimaryAlive();
     this.#noteHeld(heartbeat.heldLsn);
     this.#options.listener().onHeartbeat(heartbeat);
+  }
+
+  /** Call this at each sign of life that comes straight from a primary. */
+  notePrimaryAlive(): void {
+    const heartbeat = this.#lastHeartbeat;
+    // A primary that grants no leases waits for no replica, so a live stream is the most that one can have.
+    const isInStep = heartbeat?.keepsStep === true ? this.isInStep : this.isFollowingPrimary;
+    this.#lastInStep = isInStep ? heartbeat : undefined;
+  }
+
+  /**
+   * The last heartbeat, if this process was in step at the primary's last sign of life. Otherwise the primary
+   * may have been acknowledging writes without this replica.
+   */
+  get lastInStep(): HeartbeatFrame | undefined {
+    return this.#lastInStep;
   }
 
   #noteHeld(lsn = Number.POSITIVE_INFINITY): void {

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
-import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { promote, promoteAtAckOne, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
 
 const LOCAL = 'http://localhost';
 
@@ -125,7 +125,7 @@ describe('machines that have swapped their addresses', () => {
     await b.start();
     await c.start();
     await cluster.clock.advance(5_000);
-    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
+    expect(await promoteAtAckOne(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await untilEqual(cluster, b, c);
     await cluster.stopAll();
   });

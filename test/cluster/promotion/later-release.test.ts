@@ -33,7 +33,7 @@ function failoverBeside(other: PeerState): JudgedPromotion {
     newcomers: [],
     primaryNodeId: id('a'),
     fenceReason: null,
-    keepsStep: false,
+    defaultAck: 1,
     options: { force: false, acceptLoss: null, isDryRun: false },
     haveVoted: false,
   });

@@ -7,6 +7,7 @@ import {
   FaultyFile,
   end,
   promote,
+  promoteAtAckOne,
   promotionEvents,
   stateOf,
   threeNodes,
@@ -126,7 +127,7 @@ describe('a promotion', () => {
     cluster.network.faultOf = () => undefined;
     await b.start();
     await cluster.clock.advance(5_000);
-    const promoted = await promote(cluster, b);
+    const promoted = await promoteAtAckOne(cluster, b);
     expect(promoted).to.include({ type: 'promoted', kind: 'failover' });
     // The very number that the old primary has promised itself to.
     expect(promoted).to.have.nested.property(
@@ -569,13 +570,13 @@ describe('a promotion', () => {
     expect(refused)
       .to.have.property('message')
       .that.contains("b (http://b) can't be asked")
-      .and.contains('bring it back and run this again, which loses nothing');
+      .and.contains('bring it back and run this again');
     for (const acceptLoss of [0, 1_000]) {
       expect(await promote(cluster, c, { force: true, acceptLoss })).to.include({ type: 'refused' });
     }
     await b.start();
     expect(await promote(cluster, c)).to.include({ type: 'refused', betterUrl: b.url });
-    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
+    expect(await promoteAtAckOne(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     expect(b.get('confirmed')).to.equal('by b');
     await cluster.stopAll();
   });
@@ -602,7 +603,7 @@ describe('a promotion', () => {
     )) as [Extract<PromoteEvent, { type: 'plan' }>];
     expect(plan.warnings.join()).to.contain('2 of 3 replicas answered;').and.not.contain('safe');
     await d.start();
-    expect(await promote(cluster, c, { force: true, acceptLoss: 2 })).to.include({
+    expect(await promoteAtAckOne(cluster, c, { force: true, acceptLoss: 2 })).to.include({
       type: 'promoted',
       kind: 'forced',
     });

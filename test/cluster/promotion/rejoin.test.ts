@@ -3,7 +3,15 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { readSalvage } from '../../faults/scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
-import { FaultyFile, promote, stateOf, threeNodes, threeNodesWithData, untilEqual } from './three-nodes.ts';
+import {
+  FaultyFile,
+  promote,
+  promoteAtAckOne,
+  stateOf,
+  threeNodes,
+  threeNodesWithData,
+  untilEqual,
+} from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
 describe('a node that rejoins', () => {
@@ -88,7 +96,7 @@ describe('a node that rejoins', () => {
       network.faultOf = () => undefined;
       if (!b.isRunning) await b.start();
       await cluster.clock.advance(15_000);
-      expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
+      expect(await promoteAtAckOne(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
       await a.start();
       await cluster.clock.advance(30_000);
       expect(stateOf(a)).to.equal('following');
@@ -188,7 +196,7 @@ describe('a node that rejoins', () => {
     await b.start();
     await c.start();
     await cluster.clock.advance(2_000);
-    expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
+    expect(await promoteAtAckOne(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.node.admin.forget('a'));
     await cluster.clock.until(b.put('new', 'value'));
     await a.start();

@@ -12,6 +12,14 @@ interface ThreeNodes {
   readonly c: Machine;
 }
 
+export const LIVE_AT_ACK_ONE = {
+  readyLagMs: 5_000,
+  forwardTimeoutMs: 5_000,
+  queueBytesMax: 1 << 26,
+  ackDefault: 1,
+  ackMinimum: 'local',
+} as const;
+
 const PLAIN: PromoteOptions = { force: false, acceptLoss: null, isDryRun: false };
 
 /** @returns the last event: `promoted` or `refused`. */
@@ -21,6 +29,21 @@ export async function promote(
   options: Partial<PromoteOptions> = {},
 ): Promise<PromoteEvent> {
   return (await cluster.clock.until(promotionEvents(machine, options))).at(-1)!;
+}
+
+/**
+ * Works like `promote`, in a cluster whose writes wait for a replica. Only there can a replica that has
+ * restarted, or was out of step, rule out that the primary went on alone.
+ */
+export async function promoteAtAckOne(
+  cluster: MemoryCluster,
+  machine: Machine,
+  options: Partial<PromoteOptions> = {},
+): Promise<PromoteEvent> {
+  machine.node.reconfigure(LIVE_AT_ACK_ONE);
+  const outcome = await promote(cluster, machine, options);
+  machine.node.reconfigure({ ...LIVE_AT_ACK_ONE, ackDefault: 'local' });
+  return outcome;
 }
 
 /** Everything that a promotion says, without letting time pass. */

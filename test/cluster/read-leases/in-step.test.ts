@@ -147,12 +147,12 @@ describe('replicas in step', () => {
     expect(await cluster.clock.until(writes[0]!)).to.include({ outcome: 'written', ack: 2 });
   });
 
-  it('have every acknowledged write when the primary dies, and the promotion plan says so', async () => {
+  it('have every acknowledged write when the primary dies, and the promotion plan says as of when', async () => {
     await put('answered');
     primary.crash();
     const [first] = await cluster.clock.until(promotionEvents(replicas[0]!));
-    expect(first?.type === 'plan' && first.plan.warnings.join()).to.contain(
-      'loses nothing that was answered at ack=step',
+    expect(first?.type === 'plan' && first.plan.warnings.join()).to.match(
+      /acknowledged after \S+Z may be lost/,
     );
     expect(replicas[0]!.get('key')).to.equal('answered');
   });

@@ -69,6 +69,8 @@ describe('the tail of an old primary', () => {
     const write = await cutOffAndWrite(pair);
     await pair.cluster.clock.untilTrue(() => write.outcome === 'answered');
     pair.a.losePower();
+    // The network heals only afterwards. The primary's last messages would show the replica that it went on alone.
+    expect(await promote(pair.cluster, pair.b)).to.include({ type: 'promoted', kind: 'failover' });
     await replace(pair);
     expect(verdictOf(pair.a)).to.equal('alert');
     await pair.cluster.stopAll();

@@ -29,6 +29,7 @@ export class SeededNames {
     return text
       .replace(/\b(\w+) \(http:\/\/\1\)/g, '$1')
       .replaceAll('http://', '')
+      .replace(/\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME')
       .replace(/\b0\.0000-0\b/g, 'nothing')
       .replace(
         /\b(\d+)\.([0-9a-f]{4})-(\d+)\b/g,

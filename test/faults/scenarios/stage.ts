@@ -21,6 +21,7 @@ import { areAllEqual, digestOf } from '../../support/equal-nodes.ts';
 import { type DiskImage, type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { write } from './client.ts';
 import { DiskFaults, type Moment } from './disk-faults.ts';
+import { LIVE_AT_ACK_ONE } from '../../cluster/promotion/three-nodes.ts';
 import { withoutRoutes } from '../../support/without-routes.ts';
 import { asText } from '../../support/as-text.ts';
 import { type ToldWrite, Journal, type Whereabouts, readSalvage } from './journal.ts';
@@ -204,6 +205,12 @@ export class Stage {
   /** Makes a node act like a release that can't serve a rewind, so that an old primary takes a snapshot. */
   refuseRewinds(name: string): readonly string[] {
     withoutRoutes(this.#cluster, this.#actor(name).machine, '/peer/rows');
+    return [];
+  }
+
+  /** Lasts until the node's next start. */
+  awaitReplica(name: string): readonly string[] {
+    this.#node(name).reconfigure(LIVE_AT_ACK_ONE);
     return [];
   }
 

@@ -135,6 +135,7 @@ describe('the end of a story', () => {
       '> set l=1 at a ack=2',
       '> crash a',
       ...rollBack,
+      '> b has ackDefault 1',
       '> promote b',
       '> start a',
       '> end',

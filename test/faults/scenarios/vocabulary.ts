@@ -35,6 +35,9 @@ const VOCABULARY: readonly Word[] = [
       `(?<peers>${NAMES}))?`,
     (stage, given) => stage.start(given['name']!, configOf(given)),
   ),
+  act('a has ackDefault 1', `(?<name>${NAME}) has ackDefault 1`, (stage, { name }) =>
+    stage.awaitReplica(name!),
+  ),
   act('stop a', `stop (?<name>${NAME})`, (stage, { name }) => stage.stop(name!)),
   act('a cannot serve a rewind', `(?<name>${NAME}) cannot serve a rewind`, (stage, { name }) =>
     stage.refuseRewinds(name!),
