@@ -5,6 +5,8 @@ import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
+import { catchUp } from '../../client/admin/catch-up.ts';
+import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { printable } from '../../env/observe/printable.ts';
@@ -27,7 +29,7 @@ import {
   reportLag,
 } from '../connection/lag-check.ts';
 import { resolveList } from '../connection/named-nodes.ts';
-import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
+import { clientOf, connectionOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../../tools/command-line.ts';
 import { checkOutput } from '../files/output-file.ts';
@@ -85,12 +87,9 @@ Examples:
         nodes === undefined ? (options.url ?? defaultUrl(context)) : await resolveList(context, nodes);
       // A download resumes only on the node that began it, so all requests go to one node.
       const url = await firstToAsk(context, urlsIn(list));
-      // The download would keep retrying a node that is unreachable or cut off, so a plain read comes first. After
-      // it, the node's position includes every acknowledged write.
-      const client = clientOf(context, url, options);
-      reportLag(context, await client.status(), options);
-      await client.keys({ limit: 1 });
-      const { name, positions, table } = await client.status();
+      // Ask for the status first, so that the command fails at once if the node is unreachable or cut off. The
+      // download itself would keep retrying.
+      const { name, positions, table } = await currentStatus(context, url, options);
       if (table.verdict === 'damaged') {
         terminal.warn(
           printable(
@@ -129,6 +128,16 @@ Examples:
         bar.stop();
       }
     });
+}
+
+/** Returns a status whose position includes every acknowledged write, unless the flags or the node accept less. */
+async function currentStatus(context: CommandContext, url: string, flags: LagFlags): Promise<StatusDocument> {
+  const client = clientOf(context, url);
+  const status = await client.status();
+  reportLag(context, status, flags);
+  if (status.readDefault !== 'current' || flags.allowStale === true) return status;
+  await catchUp(connectionOf(context, url));
+  return client.status();
 }
 
 /** Commander can't parse an optional argument in front of a required one. */
