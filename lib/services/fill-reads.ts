@@ -9,6 +9,7 @@ import { ShiplogError, expectedError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { validated } from '../base/schema.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../cluster/promotion/peer-calls.ts';
+import type { LeasedReadsApi } from '../cluster/read-leases/leased-reads-api.ts';
 import {
   type Transport,
   TransportError,
@@ -30,6 +31,7 @@ export interface FillReadsHost {
   readonly peerTransport: Transport;
   readonly target: () => FillTarget | undefined;
   readonly isInStep: () => boolean;
+  readonly step: Pick<LeasedReadsApi, 'mayBeStale'>;
 }
 
 interface FillTarget {
@@ -75,10 +77,11 @@ export class FillReads implements ShownFills {
     if (target === undefined) return undefined;
     const { groupCommit, fillRules } = target;
     if (groupCommit.hasUnshownFill(read)) return new Promise((resolve) => groupCommit.whenFlushed(resolve));
-    const url = asksPrimary ? this.#routing.followedPrimaryUrl() : undefined;
-    if (url === undefined) return undefined;
+    if (!asksPrimary) return undefined;
+    const url = this.#routing.followedPrimaryUrl();
+    if (url === undefined && !this.#host.step.mayBeStale) return undefined;
     const covered = fillRules.covered(read);
-    return covered && this.#catchUpWith(url, covered);
+    return covered && (url === undefined ? Promise.reject(unseenFill()) : this.#catchUpWith(url, covered));
   }
 
   /**
@@ -110,16 +113,15 @@ export class FillReads implements ShownFills {
       if (position !== undefined) await this.#reads.waitFor(position, WAIT_MS);
     } catch (error) {
       if (!(error instanceof TransportError || isShiplogError(error))) throw error;
-      // The fills of a primary that is gone may be lost anyway, so the read goes on without them. But a primary
-      // that still keeps this replica in step is alive, and its fills will appear.
-      if (this.#host.isInStep() && !lacksRoute(error)) {
-        throw expectedError(
-          'not-in-step',
-          'the primary may be syncing a new entry that this read has to show',
-        );
-      }
+      // The primary may have synced the fill, and return with it. Only a cluster without leases accepts that miss.
+      const { isInStep, step } = this.#host;
+      if ((isInStep() || step.mayBeStale) && !lacksRoute(error)) throw unseenFill();
     }
   }
+}
+
+function unseenFill(): ShiplogError {
+  return expectedError('not-in-step', 'the primary may be syncing a new entry that this read has to show');
 }
 
 /** Returns true if an older primary or a proxy rejects the request itself, so that no retry would succeed. */

@@ -81,7 +81,7 @@ export interface ShownFills {
   /**
    * Returns undefined if this node shows all fills of these keys. Otherwise the promise resolves when it does.
    * @param asksPrimary makes a replica ask the primary. Otherwise a replica does not wait.
-   * @throws ShiplogError `not-in-step`, through the promise, if the primary is alive but too slow.
+   * @throws ShiplogError `not-in-step`, through the promise, if the primary does not answer in time.
    */
   untilShown(read: ReadKeys, asksPrimary: boolean): Promise<void> | undefined;
 }

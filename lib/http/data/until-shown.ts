@@ -57,9 +57,8 @@ export async function untilPrefixShown(
   prefix: string,
   freshness: Freshness = request.head.parameters,
 ): Promise<void> {
-  const filling = node.fills.untilShown({ prefix }, freshness.seesFills);
-  if (filling !== undefined) await filling;
   await untilShown(request, node, freshness);
+  await node.fills.untilShown({ prefix }, freshness.seesFills);
 }
 
 /**

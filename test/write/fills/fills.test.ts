@@ -181,7 +181,8 @@ describe('fills', () => {
   it('hold up a read at a replica for less than a second, if the primary does not answer', async () => {
     cluster.network.partition(primary.url, replica.url);
     const startMs = cluster.clock.monotonicMs();
-    await cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+    const read = cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+    expect(await read.catch(({ code }: { code: string }) => code)).to.equal('not-in-step');
     expect(cluster.clock.monotonicMs() - startMs).to.be.below(1_000);
     cluster.heal();
   });
@@ -225,11 +226,14 @@ describe('fills', () => {
     });
   }
 
-  it("let a replica answer from its own table once the primary's process is gone", async () => {
+  it('are not reported as missing by a replica whose primary is gone, and may return with them', async () => {
     primary.kill();
-    expect(await cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!)).to.equal(
-      undefined,
-    );
+    for (const pauseMs of [0, 700]) {
+      await cluster.clock.advance(pauseMs);
+      const read = cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+      expect(await read.catch(({ code }: { code: string }) => code)).to.equal('not-in-step');
+    }
+    expect(replica.node.fills.untilShown({ keys: ['other'] }, true)).to.equal(undefined);
   });
 
   it('are found by a range delete', async () => {

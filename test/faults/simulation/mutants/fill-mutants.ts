@@ -51,7 +51,7 @@ export const FILL_MUTANTS: readonly Mutant[] = [
     'a replica reports a missing key without asking the primary',
     {
       file: 'services/fill-reads.ts',
-      from: 'return covered && this.#catchUpWith(url, covered);',
+      from: 'if (!asksPrimary) return undefined;',
       to: 'return undefined;',
     },
   ),
