@@ -212,6 +212,20 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
+    name: 'replaced-primary-only-warns',
+    bug: 'stale-node',
+    story: 'a primary that a holder may have replaced answers a plain read with a warning',
+    edits: [
+      {
+        file: 'cluster/read-leases/leased-reads.ts',
+        from: ' || leases.mayBeReplaced || leases.minAppliedLsn < 0;',
+        to: ';',
+      },
+    ],
+    plan: { ...DRILLS_ONLY, arbiter: { readers: 3, drills: ['primary-returns-during-the-takeover'] } },
+    caughtAt: 1,
+  },
+  {
     name: 'one-holder-keeps-the-primary-in-step',
     bug: 'stale-node',
     story: 'a primary stays in step while one holder follows it, though the other has taken over',

@@ -1060,6 +1060,34 @@ export const MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
+    name: 'plain-read-does-not-ask',
+    bug: 'stale-node',
+    story: 'a replica that is not in step answers a plain read with a warning',
+    edits: [
+      {
+        file: 'cluster/read-leases/leased-reads.ts',
+        from: 'return leases === undefined ||',
+        to: 'if (leases === undefined) return false; return',
+      },
+    ],
+    plan: { ...IN_STEP, operations: FEW },
+    caughtAt: 1,
+  },
+  {
+    name: 'read-index-reused',
+    bug: 'stale-node',
+    story: 'a read relies on a position that the primary named before the read began',
+    edits: [
+      {
+        file: 'services/current-reads.ts',
+        from: 'answer.question > earlierQuestions',
+        to: 'answer.question >= earlierQuestions',
+      },
+    ],
+    plan: { ...IN_STEP, operations: FEW },
+    caughtAt: 1,
+  },
+  {
     name: 'watch-starts-beyond-what-is-visible',
     bug: 'inconsistent-watch',
     story: 'a watcher starts behind batches that its first rows do not show',
