@@ -130,6 +130,10 @@ export class ClusterFolder {
         continue;
       }
       const facts = { cluster, machine, sharedNames: Object.keys(shared) };
+      // install.sh replaces an installed key file only if the change is recorded.
+      if (typeof archiveKeys === 'string' && !isWitness(facts)) {
+        await this.#editor.change(machine, SHARED_FILES.archiveKeys, archiveKeys);
+      }
       await replaceFiles(this.#path(name), {
         ...(isWitness(facts) ? packagesIn(userFiles) : userFiles),
         [DROP_IN_FILE]: dropInOf(facts),
