@@ -83,6 +83,7 @@ export async function exportRedis(
     );
     await checkTarget(redis, address);
     await warnOfOldKeys(context, redis, address);
+    const evictedBefore = await readEvictedCount(redis);
     writer = new RedisWriter(redis, randomId(context.environment.random));
     for await (const entry of gatewayEntries(rows(), stripped)) {
       if (!entry.key.startsWith(keptPart)) continue;
@@ -91,6 +92,13 @@ export async function exportRedis(
       if (writer.keyCount > countBefore) activity.show(`export: wrote ${counted(writer.keyCount, 'key')}`);
     }
     await writer.flush();
+    const evictedCount = (await readEvictedCount(redis)) - evictedBefore;
+    if (evictedCount > 0) {
+      throw new RedisError(
+        'failed',
+        `${nameOf(address)} has evicted ${counted(evictedCount, 'key')} during the export: raise its maxmemory`,
+      );
+    }
   } catch (error) {
     activity.stop();
     return reportFailure(context, options, { keys: writer?.keyCount ?? 0, position }, error as Error);
@@ -165,6 +173,12 @@ async function warnOfOldKeys(
     `${nameOf(address)} already has ${counted(count, 'key')}, and the export deletes none: ` +
       'if an old job queue is among them, its jobs may run again',
   );
+}
+
+/** A full Redis accepts each write, and drops other keys for it. Returns NaN if the user may not run INFO. */
+async function readEvictedCount(redis: RedisConnection): Promise<number> {
+  const info = await redis.tryCall(['INFO', 'stats']);
+  return Number(/^evicted_keys:(\d+)/m.exec(typeof info === 'string' ? info : '')?.[1]);
 }
 
 function reportFailure(

@@ -184,6 +184,15 @@ describe('shiplog export redis://…', () => {
     expect([code, stderr.includes('"redis/0/jobs"')]).to.deep.equal([5, true]);
   });
 
+  it('fails if Redis evicts keys to make room', async () => {
+    const flags = ['--maxmemory', '4mb', '--maxmemory-policy', 'allkeys-lru'];
+    await using small = await RedisServer.start(flags, 'valkey-server');
+    await store(...names(8_000).map((name) => ({ key: PREFIX + name, value: 'x'.repeat(1_000) })));
+    const { code, stderr } = await runExport(small.url);
+    expect(stderr).to.match(/has evicted \d+ keys during the export: raise its maxmemory/);
+    expect(code).to.equal(1);
+  });
+
   it('brings back the names that the import has to hash', async () => {
     for (const key of ['~shiplog-long/x', 'long'.repeat(500), Buffer.of(0xff)]) {
       await redis.client.set(key, 'é');
@@ -285,7 +294,8 @@ describe('shiplog export redis://…', () => {
   it('fails if the link breaks', async () => {
     await store(...names(1_000).map((key) => ({ key: PREFIX + key, value: '1' })));
     const proxy = await TcpProxy.to(redis.port);
-    proxy.faultOf = () => ({ cutAfterBytes: 1_000 });
+    // The cut comes after the reply to INFO, among those to the writes.
+    proxy.faultOf = () => ({ cutAfterBytes: 5_000 });
     const { code, stderr } = await runExport(proxy.url.replace('http', 'redis'));
     await proxy.close();
     expect(code).to.equal(4);
