@@ -39,6 +39,7 @@ install_node() {
   # The steps above have changed nothing on the machine.
   if [ -z "$outdated" ] && runs_other_program; then upgrade; else install_and_start; fi
   record_changes
+  guard_data
   echo "$PWD holds secrets, and this machine no longer needs it."
 }
 
@@ -74,6 +75,7 @@ read_folder() {
   configuration=/etc/shiplog/$name.json
   installed_changes=/etc/shiplog/$name.changes
   drop_in=$units/$unit.service.d/init.conf
+  data_guard=$units/$unit.service.d/data.conf
   archive=$(sed -n 's/^ReadWritePaths=-//p' init.conf)
 }
 
@@ -157,6 +159,23 @@ record_changes() {
   sync /etc/shiplog
 }
 
+# A node with neither peers nor an arbiter can't tell an unmounted disk from its first start. A witness may start empty.
+needs_data_guard() {
+  [ -n "$(option_in "$name.json" ackDefault)" ] && ! grep -qE '"(peers|follow|arbiter)"' "$configuration"
+}
+
+guard_data() {
+  current=$(option_in "$configuration" dataDir)/CURRENT
+  needs_data_guard && [ -e "$current" ] || return 0
+  {
+    echo '# Without its data, this node would create an empty cluster. Remove this file if you want that.'
+    printf '[Unit]\nAssertPathExists=%s\n' "$current" | sed 's/%/%%/g'
+  } >"$stage/guard"
+  if cmp -s "$stage/guard" "$data_guard"; then return; fi
+  install_file "$stage/guard" "$data_guard" -m 644
+  systemctl daemon-reload
+}
+
 has_account() {
   id shiplog >/dev/null 2>&1
 }
@@ -210,7 +229,7 @@ upgrade() {
 }
 
 begin_node_trial() {
-  begin_trial "$1" $units/shiplog@.service "$drop_in" /usr/lib/sysusers.d/shiplog.conf
+  begin_trial "$1" $units/shiplog@.service "$drop_in" "$data_guard" /usr/lib/sysusers.d/shiplog.conf
   for file in $files; do back_up "/etc/shiplog/$file"; done
   note_if_missing "$archive"
 }
@@ -287,6 +306,7 @@ install_all() {
   for file in $files; do install_file "$file" "/etc/shiplog/$file" -m 640 -g shiplog; done
   install_file shiplog@.service $units/shiplog@.service -m 644
   install_file init.conf "$drop_in" -m 644
+  if [ $restores = yes ] || ! needs_data_guard; then rm -f "$data_guard"; fi
   systemctl daemon-reload
   systemctl enable "$unit"
   sync_installation

@@ -130,6 +130,24 @@ describe('the install scripts', () => {
     expect(read('calls')).to.match(/^daemon-reload\nenable shiplog@node1\nstart shiplog@node1\n$/);
   });
 
+  it('keeps a single node from starting without its data, until it has a peer', async () => {
+    const guard = 'etc/systemd/system/shiplog@node1.service.d/data.conf';
+    rmSync(folder.path(), { recursive: true });
+    await folder.init('10.0.0.1');
+    writeFileSync(
+      folder.path('node1/node1.json'),
+      folder.read('node1/node1.json').replace('/var/lib/shiplog', folder.scratch),
+    );
+    mkdirSync(onMachine('node1'));
+    const current = folder.userFile('node1/CURRENT', '');
+    expect(install('0').status).to.equal(0);
+    expect(read(guard)).to.include(`AssertPathExists=${current}\n`);
+
+    await folder.init('add', '10.0.0.2', '--manual-failover');
+    expect(install('active').status).to.equal(0);
+    expect(installation()).not.to.include.keys(guard);
+  });
+
   it('installs a renewed certificate without a restart, and keeps tokens that were replaced', async () => {
     install('0');
     const tokens = `admin ${'x'.repeat(32)}\n`;
