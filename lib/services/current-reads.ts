@@ -103,28 +103,9 @@ export class CurrentReads implements CurrentReadsApi {
     waitMs: number,
     signal: AbortSignal,
   ): Promise<StepDoubt | undefined> {
-    const { clock, step, readableEngine } = this.#host;
-    const endMs = clock.monotonicMs() + waitMs;
-    let index = known;
-    let doubt: StepDoubt | undefined;
-    for (let round = 0; ; round += 1) {
-      if (index !== undefined && shown.lsn <= index.position.lsn) {
-        doubt = index.isSure ? undefined : 'behind';
-        break;
-      }
-      if (!step.mayBeStale) {
-        const lapse = await step.untilEverywhere(shown.lsn, '');
-        doubt = step.doubt;
-        if (lapse === undefined && !step.mayBeStale) break;
-      }
-      // After a crash, a replica may have a write that the primary lacks, and that no answer covers.
-      if (round > 0) await sleep(clock, POLL_INTERVAL_MS, signal);
-      index = await this.untilCurrent(endMs - clock.monotonicMs(), signal);
-    }
-    if (!readableEngine().history.contains(shown)) {
-      throw expectedError('not-ready', 'a failover has discarded the write that this read found: read again');
-    }
-    return doubt;
+    const doubt = await this.#untilCovered(shown.lsn, known, waitMs, signal);
+    if (this.#host.readableEngine().history.contains(shown)) return doubt;
+    throw expectedError('not-ready', 'a failover has discarded the write that this read found: read again');
   }
 
   /**
@@ -140,6 +121,32 @@ export class CurrentReads implements CurrentReadsApi {
     const lapse = await step.untilEverywhere(position.lsn, '');
     if (step.mayBeStale) throw step.notSure();
     return { position, isSure: (earlierDoubt ?? lapse ?? step.doubt) === undefined };
+  }
+
+  /** Waits until the primary's answer covers `lsn`, or until this node, back in step, knows as much itself. */
+  async #untilCovered(
+    lsn: number,
+    known: ReadIndex | undefined,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<StepDoubt | undefined> {
+    const { clock, step } = this.#host;
+    const endMs = clock.monotonicMs() + waitMs;
+    const covers = (index: ReadIndex | undefined): boolean =>
+      index !== undefined && lsn <= index.position.lsn;
+    let index = known;
+    while (!covers(index)) {
+      index = await this.untilCurrent(endMs - clock.monotonicMs(), signal);
+      if (covers(index)) break;
+      if (index === undefined) {
+        const lapse = await step.untilEverywhere(lsn, '');
+        if (lapse === undefined && !step.mayBeStale) return step.doubt;
+      }
+      // After a crash, a replica may have a write that the primary lacks, and that no answer covers.
+      if (clock.monotonicMs() >= endMs) throw this.#refusal();
+      await sleep(clock, POLL_INTERVAL_MS, signal);
+    }
+    return index!.isSure ? undefined : 'behind';
   }
 
   async #reaches(position: Position, waitMs: number, signal: AbortSignal): Promise<boolean> {

@@ -87,7 +87,7 @@ describe('data calls on a node', () => {
 
       it('keep the doubt with which their wait has ended, although they are in step again', async () => {
         server.stubs.step({ untilEverywhere: () => Promise.resolve('alone') });
-        expect(stepOf(await server.fetch('/get/key'))).to.equal('alone');
+        expect(stepOf(await server.fetch('/get/key?read=any'))).to.equal('alone');
         await problemOf(await server.fetch('/get/key?read=step'), 503, 'not-in-step');
       });
 
