@@ -28,7 +28,7 @@ export type ArbiterTrouble = 'refusing' | 'silent' | 'slow' | 'flaky' | 'full';
 /** Lets a fault strike at the next swap. Returns for how many milliseconds the swap is held up. */
 export type SwapTrap = (caller: SimulatedMachine) => number;
 
-type CallName = 'read' | 'swap' | 'verify' | 'read probe' | 'swap probe';
+type CallName = 'read' | 'swap' | 'advance' | 'verify' | 'read probe' | 'swap probe';
 
 const SLOW_MS = [200, 800, 3_000] as const;
 const LATE_SWAP_MS = [300, 2_000, 8_000] as const;
@@ -76,7 +76,9 @@ export class SimulatedArbiter {
       url: machine.isArbiterUrlEdited ? 'simulated://arbiter,spare' : 'simulated://arbiter',
       read: (signal) => this.#call(caller, signal, 'read', () => this.#stored),
       compareAndSwap: (expectedVersion, text, signal) =>
-        this.#call(caller, signal, 'swap', () => this.#swap(machine, expectedVersion, text)),
+        this.#call(caller, signal, this.#isAdvance(text) ? 'advance' : 'swap', () =>
+          this.#swap(machine, expectedVersion, text),
+        ),
       probe: {
         read: (signal) => this.#call(caller, signal, 'read probe', () => this.#probe),
         compareAndSwap: (expectedVersion, text, signal) =>
@@ -210,15 +212,22 @@ export class SimulatedArbiter {
       return { kind: 'conflict' };
     }
     const version = String(this.history.length + 1);
+    if (!this.#isAdvance(text)) {
+      this.#record = parseStoredRecord(text);
+      this.#isRestored = false;
+    }
     this.#stored = { text, version };
-    this.#record = parseStoredRecord(text);
-    this.#isRestored = false;
     this.history.push(this.#stored);
-    trace.event('arbiter', `stores version ${version} for ${caller.name}: ${this.#describe(this.#record)}`);
+    trace.event('arbiter', `stores version ${version} for ${caller.name}: ${this.#describe(this.#record!)}`);
     this.#world.counters.swaps += 1;
     if (caller.original !== undefined) this.#world.violate('clone-acts', `${caller.name} changes the record`);
     this.holderJudge.judge();
     return { kind: 'swapped', version };
+  }
+
+  /** Returns true if the text is the current record with another position. */
+  #isAdvance(text: string): boolean {
+    return parseStoredRecord(text).nonce === this.#record?.nonce;
   }
 
   #describe({ epochNumber, primaryNodeId, holders, isPaused }: StoredRecord): string {

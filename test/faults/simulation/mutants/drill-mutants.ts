@@ -2,7 +2,7 @@
  * Takes away the safeguards against unhealthy, cloned and rolled-back machines. One drill catches each
  * mutant.
  */
-import type { Mutant } from './mutant.ts';
+import { type Mutant, WITHOUT_POSITION } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
 const PROOF_PLAN = 'cluster/auto-failover/proof/proof-plan.ts';
@@ -15,6 +15,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     bug: 'cloned-primary',
     story: 'a restarted primary goes on alone without waiting for its holders to boot',
     edits: [
+      WITHOUT_POSITION,
       {
         file: PROOF_PLAN,
         from: 'if (!hasReachedHolder && mayHolderBoot && graceLeftMs > 0)',
@@ -28,15 +29,29 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'longer-archive-ignored',
     bug: 'cloned-primary',
     story: 'a restarted primary goes on though the archive has more than its log',
-    edits: [{ file: PROOF_PLAN, from: "if (archive.kind === 'refuted') return archive;", to: '' }],
+    edits: [
+      WITHOUT_POSITION,
+      { file: PROOF_PLAN, from: "if (archive.kind === 'refuted') return archive;", to: '' },
+    ],
     plan: drillPlan('primary-rolled-back-behind-the-archive'),
+    caughtAt: 1,
+  },
+  {
+    name: 'recorded-position-ignored',
+    bug: 'cloned-primary',
+    story: 'a restarted primary goes on though the arbiter knows of more than its log',
+    edits: [WITHOUT_POSITION],
+    plan: drillPlan('primary-rolled-back-behind-the-record'),
     caughtAt: 1,
   },
   {
     name: 'challenge-not-awaited',
     bug: 'cloned-primary',
     story: 'a restarted primary goes on before any node could object',
-    edits: [{ file: PROOF_PLAN, from: "if (challenge.kind !== 'passed')", to: 'if (false)' }],
+    edits: [
+      WITHOUT_POSITION,
+      { file: PROOF_PLAN, from: "if (challenge.kind !== 'passed')", to: 'if (false)' },
+    ],
     plan: drillPlan('all-cloned'),
     caughtAt: 1,
   },
@@ -45,6 +60,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     bug: 'cloned-primary',
     story: 'the running nodes let the challenge of a clone pass',
     edits: [
+      WITHOUT_POSITION,
       {
         file: 'cluster/auto-failover/proof/objector.ts',
         from: 'if (reason === undefined)',
@@ -58,7 +74,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'unproven-holder-vouches',
     bug: 'cloned-primary',
     story: 'a holder that has just started vouches for its primary, though both are clones',
-    edits: [{ file: PROOF_PLAN, from: 'failover?.isProven === true', to: 'true' }],
+    edits: [WITHOUT_POSITION, { file: PROOF_PLAN, from: 'failover?.isProven === true', to: 'true' }],
     plan: drillPlan('all-cloned'),
     caughtAt: 1,
   },

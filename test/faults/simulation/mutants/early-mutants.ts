@@ -1,6 +1,6 @@
 /** Takes away the rules under which a primary streams a group while it syncs it: see lib/cluster/README.md. */
 import { STREAMS_EARLY } from '../failover/drills.ts';
-import type { Mutant } from './mutant.ts';
+import { type Mutant, WITHOUT_POSITION } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
 const WAL = 'storage/wal/wal.ts';
@@ -60,6 +60,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
     bug: 'cloned-primary',
     story: 'a rolled-back primary goes on, because it takes the longer log of a holder as never acknowledged',
     edits: [
+      WITHOUT_POSITION,
       {
         file: FAILOVER,
         from: TOLERATES_EARLY_GROUP,

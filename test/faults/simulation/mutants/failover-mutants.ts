@@ -1,5 +1,5 @@
 /** Takes each safeguard of automatic failover away once: see mutant.ts. */
-import type { Mutant } from './mutant.ts';
+import { type Mutant, WITHOUT_POSITION } from './mutant.ts';
 import { WITH_ARBITER, drillPlan } from './plans.ts';
 
 const HOLDER_PLAN = 'cluster/auto-failover/holder-plan.ts';
@@ -126,6 +126,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     bug: 'illegitimate-takeover',
     story: 'a replica takes over though the record does not name it',
     edits: [
+      WITHOUT_POSITION,
       { file: 'cluster/promotion/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
       {
         file: 'cluster/auto-failover/proof/proof.ts',
@@ -194,6 +195,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     bug: 'illegitimate-takeover',
     story: 'a holder takes over right after a restart, though its disk may have been rolled back',
     edits: [
+      WITHOUT_POSITION,
       {
         file: 'cluster/auto-failover/proof/proof.ts',
         from: 'if (this.#isProven || record === null)',

@@ -55,6 +55,13 @@ export interface Edit {
   readonly to: string;
 }
 
+/** The record's position exposes most rollbacks and clones, and so would hide the lack of another safeguard. */
+export const WITHOUT_POSITION: Edit = {
+  file: 'cluster/record/leader-record.ts',
+  from: 'if (position === undefined) return false;',
+  to: 'if (true) return false;',
+};
+
 export interface Mutant {
   readonly name: string;
   readonly bug: Bug;

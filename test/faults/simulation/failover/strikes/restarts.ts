@@ -8,6 +8,8 @@ import type { Scene, Strike, Strikes } from './scene.ts';
 
 /** After the store's faults, a request may still hang, and the archiver may wait before it retries. */
 const ARCHIVED_MS = 90_000;
+/** The primary stores its position in the arbiter within this time. */
+const RECORDED_MS = 12_000;
 
 export const RESTARTS = {
   'primary-restarts': (scene) => {
@@ -67,6 +69,11 @@ export const RESTARTS = {
     });
     letClientsIn();
     return await bootFirst(scene, snapshot, restartGraceMsOf(world) + CHALLENGE_MS);
+  },
+  'primary-rolled-back-behind-the-record': async (scene) => {
+    const snapshot = await outdatedSnapshot(scene, scene.primary);
+    await scene.world.sleep(RECORDED_MS);
+    return await bootFirst(scene, snapshot, restartGraceMsOf(scene.world) + CHALLENGE_MS);
   },
   'primary-rolled-back-to-a-replica': async (scene) => {
     const { replica } = scene;
