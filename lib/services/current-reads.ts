@@ -14,7 +14,7 @@ import { PeerCalls } from '../cluster/promotion/peer-calls.ts';
 import type { LeasedReadsApi } from '../cluster/read-leases/leased-reads-api.ts';
 import { isEnding } from '../cluster/role-machine.ts';
 import type { Transport } from '../env/network/transport.ts';
-import { type Clock, type Timer, sleep } from '../env/time/clock.ts';
+import { type Clock, sleep } from '../env/time/clock.ts';
 import { type Position, parsePosition } from '../protocol/position.ts';
 import type { ReadDefault } from '../protocol/read-level.ts';
 import type { StepDoubt } from '../protocol/status-document.ts';
@@ -52,7 +52,7 @@ export class CurrentReads implements CurrentReadsApi {
   /** All waiting reads share one question at a time. Each needs one that was asked after it arrived. */
   #questionCount = 0;
   #isAsking = false;
-  #pollTimer: Timer | undefined;
+  #isPolling = false;
   #answer: { readonly question: number; readonly index: ReadIndex } | undefined;
 
   constructor(
@@ -177,8 +177,10 @@ export class CurrentReads implements CurrentReadsApi {
   }
 
   #poll(): void {
-    this.#pollTimer ??= this.#host.clock.setTimer(POLL_INTERVAL_MS, () => {
-      this.#pollTimer = undefined;
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    this.#host.clock.setTimer(POLL_INTERVAL_MS, () => {
+      this.#isPolling = false;
       this.#changes.fire();
     });
   }

@@ -22,7 +22,10 @@ describe('a plain read', () => {
   /** Resolves with the number that the key holds, or with the text of the refusal. */
   function reading(
     { node }: Machine,
-    { call = 'get' as (typeof READ_CALLS)[number], acceptsStale = false } = {},
+    {
+      call = 'get',
+      acceptsStale = false,
+    }: { call?: (typeof READ_CALLS)[number]; acceptsStale?: boolean } = {},
   ): Promise<number | string> {
     const calls = new StampedCalls(node, cluster.clock, { acceptsStale });
     return calls[call]('price').then(({ value }) => value, String);

@@ -42,8 +42,8 @@ export async function untilShown(
   node: ReadingNode,
   freshness: Freshness,
 ): Promise<void> {
-  if (!(request.isRead ? mayReadNow : isFresh)(node, freshness))
-    await waitUntilFresh(request, node, freshness);
+  const isReady = request.isRead ? mayReadNow(node, freshness) : isFresh(node, freshness);
+  if (!isReady) await waitUntilFresh(request, node, freshness);
   if (!request.isRead) return;
   // The read follows now. Its response must warn even if the node catches up before sending it.
   if (request.readIndex === undefined) noteDoubt(request, node.step);
