@@ -12,6 +12,7 @@ import { KeyQueue } from './queues/key-queue.ts';
 import { mayQueueCalls } from './queues/may-queue-calls.ts';
 import { Semaphore } from './queues/semaphore.ts';
 import { InDoubtWrites } from './queues/in-doubt-writes.ts';
+import { WriteOrder } from './queues/write-order.ts';
 import type { Channel } from './request/channel.ts';
 import { Exchange } from './request/exchange.ts';
 import { fetchChannel } from './request/fetch-channel.ts';
@@ -54,7 +55,10 @@ export interface NodesOptions {
   readonly allowStale?: boolean | undefined;
   /** Refuses answers that may be old, even from a node whose option `readDefault` allows them. */
   readonly fresh?: boolean | undefined;
-  /** Makes each write wait for this client's earlier writes of the same keys, also for those that are still awaited. */
+  /**
+   * Makes the writes of a key take effect in the order of the calls, also if the program does not await them.
+   * Default: true, except on Cloudflare Workers.
+   */
   readonly ordered?: boolean | undefined;
   /**
    * How long a request that has been sent may go on after its call's signal has aborted. It is not retried. An
@@ -74,6 +78,8 @@ export class Nodes {
   readonly lockQueue = new KeyQueue();
   /** The calls of `update` in this program, by key. */
   readonly updateQueue = new KeyQueue();
+  /** This is undefined with `ordered: false`. */
+  readonly writeOrder: WriteOrder | undefined;
   readonly facts = new ClusterFacts((call) => this.#askFacts(call));
   readonly identity: ClusterIdentity = new ClusterIdentity(() => this.#context);
   readonly inDoubt = new InDoubtWrites((resolution, deadline) =>
@@ -82,7 +88,7 @@ export class Nodes {
   readonly #isFresh: boolean;
   readonly #allowsStale: boolean;
   readonly #seesFills: boolean;
-  readonly #isOrdered: boolean;
+  readonly #ordersRequests: boolean;
   readonly #abortGraceMs: number;
   readonly #plainChannel: Channel;
   readonly #hasOwnFetch: boolean;
@@ -95,9 +101,14 @@ export class Nodes {
 
   /**
    * @param seesFills makes reads show the fills that the primary has answered, on any node.
+   * @param ordersRequests is for a caller that builds its own requests and scripts, past `writeOrder`.
    * @throws ShiplogError `bad-config` for an invalid URL or `ca`; `bad-request` for an invalid `timeout`.
    */
-  constructor(urls: readonly string[], options: NodesOptions, { seesFills = false } = {}) {
+  constructor(
+    urls: readonly string[],
+    options: NodesOptions,
+    { seesFills = false, ordersRequests = false } = {},
+  ) {
     const { timeout, fetch: ownFetch, nodeHttp = false, fresh = false } = options;
     const fetching = fetchChannel(ownFetch);
     this.#hasOwnFetch = ownFetch !== undefined;
@@ -108,7 +119,8 @@ export class Nodes {
     this.#isFresh = fresh;
     this.#allowsStale = options.allowStale === true && !fresh;
     this.#seesFills = seesFills;
-    this.#isOrdered = options.ordered === true;
+    this.#ordersRequests = ordersRequests;
+    this.writeOrder = (options.ordered ?? mayQueueCalls()) ? new WriteOrder() : undefined;
     this.#abortGraceMs = options.abortGrace === undefined ? 0 : msOf(options.abortGrace);
     this.#timeoutMs = msOf(timeout ?? '15s');
     const limit = mayQueueCalls() ? LANE_REQUESTS_MAX : Infinity;
@@ -179,7 +191,7 @@ export class Nodes {
   ): Promise<Result> {
     // A lock's writes are conditional, and the lock repeats or undoes them under their own idempotency keys.
     const writtenKeys = request.lane === 'lock' ? undefined : request.writtenKeys;
-    if (writtenKeys === undefined || !this.#isOrdered) {
+    if (writtenKeys === undefined || !this.#ordersRequests) {
       return this.#send(request, writtenKeys, deadline, min, read);
     }
     const keys = writtenKeys();
@@ -215,7 +227,7 @@ export class Nodes {
     if (laneName === 'read' && (this.#allowsStale || request.mayBeStale)) headers[READ_HEADER] = 'any';
     let retried: RetriedRequest<Result> | undefined;
     const noteEnd =
-      this.#isOrdered && writtenKeys
+      this.#ordersRequests && writtenKeys
         ? this.inDoubt.noteSent({ keys: writtenKeys(), anyKeyUnder }, deadline.signal)
         : undefined;
     try {

@@ -8,6 +8,7 @@ import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, resultOf } from './calls/calls.ts';
 import { PositionLost } from './errors.ts';
 import type { Nodes } from './nodes.ts';
+import type { OrderedKeys } from './queues/write-order.ts';
 import type { ResponseHeaders } from './request/channel.ts';
 import { jsonLines } from './request/json-lines.ts';
 import { epochOf } from './routing/cluster-identity.ts';
@@ -91,6 +92,11 @@ export class Session {
   /** Sends a call that has a deadline of its own. */
   run<Result>(call: Call<Result>, options: CallOptions): Promise<Result> {
     return this.within(options, (deadline) => this.send(call, deadline));
+  }
+
+  /** Runs `send` after the program's earlier writes of these keys, and before its later ones. */
+  inOrder<Result>(keys: OrderedKeys, deadline: Deadline, send: () => Promise<Result>): Promise<Result> {
+    return this.nodes.writeOrder?.run(keys, deadline, send) ?? send();
   }
 
   /** Sends a call within an existing deadline. */

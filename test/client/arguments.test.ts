@@ -104,22 +104,21 @@ describe("the client's arguments", () => {
     expect(await Promise.all(['loop/1', 'loop/2'].map(del!))).to.deep.equal([true, false]);
   });
 
-  it('get one warning for an unknown option that costs nothing', async () => {
+  it('get one warning for an unknown option of a read', async () => {
     const warnings = await warningsOf(async () => {
-      await db.set('traced', 'v', untyped({ traceId: 1 }));
+      await db.set('traced', 'v');
+      await db.entry('traced', untyped({ traceId: 1 }));
       expect(await db.get('traced', untyped({ traceId: 2 }))).to.equal('v');
     });
-    expect(warnings).to.deep.equal(['Shiplog: set has no option traceId, and ignores it']);
+    expect(warnings).to.deep.equal(['Shiplog: entry has no option traceId, and ignores it']);
   });
 
   it('get advice on an option that may cost data, even after a warning of the same name', async () => {
-    const options = untyped({ maxAge: 60 });
-    const warnings = await warningsOf(() =>
-      Promise.all([db.get('aged', options), db.set('aged', 'v', options)]),
-    );
+    const options = untyped({ match: 'a*' });
+    const warnings = await warningsOf(() => Promise.all([db.get('aged', options), db.count(options)]));
     expect(warnings).to.deep.equal([
-      'Shiplog: get has no option maxAge, and ignores it',
-      'Shiplog: set has no option maxAge, and ignores it: use ttl or expires',
+      'Shiplog: get has no option match, and ignores it',
+      'Shiplog: count has no option match, and ignores it: use prefix or from or before or limit',
     ]);
   });
 

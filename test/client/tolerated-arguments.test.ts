@@ -53,35 +53,6 @@ describe('arguments that a caller may mean', () => {
       expect(await db.count(query)).to.equal(3);
     });
 
-    worksWithWarning("a deletion with a page's query", /clear has no option limit/, async () => {
-      const query = { prefix: 'user/', limit: 1 };
-      await db.clear(query);
-      expect(await db.count(query)).to.equal(0);
-    });
-
-    worksWithWarning('an entry as the options of its copy', /no option position.*ifPosition/, async () => {
-      const entry = (await db.entry('user/a'))!;
-      await db.set('copy', entry.value, entry);
-      expect(await expiriesUnder('copy')).to.deep.equal([EXPIRES]);
-    });
-
-    worksWithWarning('a limit that the program applies', /incr has no option limit/, async () => {
-      const rule = { limit: 0, window: '1m' };
-      expect(Number(await db.incr('calls', rule))).to.be.above(rule.limit);
-    });
-
-    worksWithWarning('one policy for a set and a batch', /batch has no option ttl/, async () => {
-      const policy = { ttl: '1h', timeout: '20s' };
-      await db.set('one', 'v', policy);
-      await db.batch([{ del: 'one' }], policy);
-      expect(await db.get('one')).to.equal(undefined);
-    });
-
-    worksWithWarning('a word that is one typo away from an option', /no option tax/, async () => {
-      const order = { ttl: '1h', tax: 19 };
-      await db.set('order', 'v', order);
-    });
-
     worksWithWarning('another spelling beside the option itself', /count has no option Prefix/, async () => {
       const query = { prefix: 'user/a', Prefix: 'user/a', _before: 'user/' };
       expect(await db.count(query)).to.equal(1);
@@ -102,12 +73,6 @@ describe('arguments that a caller may mean', () => {
         expect(await Promise.all(Array.from(USERS, get))).to.deep.equal(USERS);
       },
     );
-
-    worksWithWarning('the surplus arguments of a listener', /del takes no argument 3/, async () => {
-      const onEviction = db.del.bind(db) as (...given: unknown[]) => Promise<boolean>;
-      await onEviction('user/a', 'its value', 'a reason');
-      expect(await db.get('user/a')).to.equal(undefined);
-    });
 
     for (const all of ['', '*', false]) {
       worksWithWarning(`${JSON.stringify(all)} for all keys`, /argument of keys is/, async () => {
@@ -171,11 +136,6 @@ describe('arguments that a caller may mean', () => {
       const storage = createStorage({ driver: shiplogDriver({ urls: url }) });
       await storage.setItem('a', 1, { ttl: 60, expirationTtl: 60 });
       expect((await expiriesUnder('unstorage/'))[0]).to.be.a('string');
-    });
-
-    worksWithWarning('a ttl from an unset variable', /ttl is no lifetime/, async () => {
-      await createStorage({ driver: shiplogDriver({ urls: url, ttl: Number(undefined) }) }).setItem('a', 1);
-      expect(await expiriesUnder('unstorage/')).to.deep.equal([undefined]);
     });
 
     worksWithWarning("options for Level's hooks and events", /put has no option expiresAt/, async () => {

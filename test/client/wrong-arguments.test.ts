@@ -274,6 +274,26 @@ describe('wrong arguments', () => {
       expect(found).to.deep.equal([]);
     });
 
+    if (probes === undefined) {
+      it(`stop each changing method of ${title}, if it does not know them`, async () => {
+        const found: string[] = [];
+        for (const [method, [sample, ...meanings]] of Object.entries(samples)) {
+          if (!meanings.includes('condition') && !/^(clear|deleteKeys|lock|\w+Failover)$/.test(method)) {
+            continue;
+          }
+          const takesRange = method === 'deleteKeys' || method === 'clear';
+          const right = takesRange ? [{ prefix: 'k' }] : sample;
+          const calls = [{ colour: 'red' }, 'other'].flatMap((slip) => placesOf(slip, right));
+          for (const given of takesRange ? [[{ prefix: 'k', colour: 'red' }], ...calls] : calls) {
+            // The second argument of `promote` is its signal.
+            if (method === 'promote' && given.length === 2) continue;
+            if (await loses('condition', open, method, given)) found.push(method + shown(given));
+          }
+        }
+        expect(found).to.deep.equal([]);
+      });
+    }
+
     it(`that ask for a dry run stop each changing method of ${title}`, async () => {
       const found: string[] = [];
       for (const [method, [sample, ...meanings]] of Object.entries(samples)) {
@@ -360,16 +380,11 @@ describe('wrong arguments', () => {
     }
   });
 
-  it('do not widen a deletion that has a prefix, unless they fit a listing and cause a warning', async () => {
+  it('do not widen a deletion that has a prefix', async () => {
     const { open } = SUBJECTS['Client']!;
     const found: string[] = [];
-    for (const slip of [{ befor: 'k' }, { dryRun: true }]) {
+    for (const slip of [{ befor: 'k' }, { dryRun: true }, { limit: 1 }, { after: 'k' }, { match: 'k1' }]) {
       if (await loses('condition', open, 'clear', [{ prefix: 'k', ...slip }])) found.push(shown([slip]));
-    }
-    for (const slip of [{ limit: 1 }, { after: 'k' }, { match: 'k1' }]) {
-      if (await losesSilently('condition', open, 'clear', [{ prefix: 'k', ...slip }])) {
-        found.push(shown([slip]));
-      }
     }
     expect(found).to.deep.equal([]);
   });
@@ -410,6 +425,14 @@ describe('wrong arguments', () => {
       ['ShiplogClient', 'condition', 'finishUpgrade', { isDryRun: true }],
       ['KeyvShiplog', 'selection', 'clear', { prefix: 'tmp/' }],
       ['KeyvShiplog', 'condition', 'setMany', [['k', 'v']]],
+      ['KeyvShiplog', 'lifetime', 'setMany', [{ key: 'k', value: 'v', expiresIn: '7h' }]],
+      ['KeyvShiplog', 'lifetime', 'set', 'k', 'v', 'soon'],
+      ['shiplogDriver', 'lifetime', 'setItem', 'k', 'v', { expirationTtl: 60 }],
+      ['shiplogDriver', 'lifetime', 'setItem', 'k', 'v', { ttl: Number.NaN }],
+      ['shiplogDriver', 'condition', 'setItem', 'k', 'v', { ttl: 60, ifNotExists: true }],
+      ['shiplogDriver', 'condition', 'removeItem', 'k', { etag: 'a' }],
+      ['shiplogDriver', 'selection', 'clear', '', { match: 'tmp/' }],
+      ['ShiplogLevel', 'selection', 'clear', { start: 'tmp/' }],
     ] as const) {
       if (await loses(meaning, SUBJECTS[title]!.open, method, given)) found.push(method + shown(given));
     }

@@ -1,8 +1,8 @@
 /** Holds the options that all adapters share, and converts those options for the client. */
+import { CodedError } from '../../base/coded-error.ts';
 import { parseDuration } from '../../base/duration.ts';
 import { Client, type ConnectOptions, type ErrorCode } from '../index.ts';
 import { Nodes } from '../nodes.ts';
-import { warnOnce } from '../warnings.ts';
 
 /** The URLs of the nodes, or an existing client such as an embedded replica. */
 export type Cluster = string | readonly string[] | Client;
@@ -32,8 +32,8 @@ export function clientOf(cluster: Cluster, options: ConnectOptions): Client {
 
 /**
  * Converts a library's time to live to milliseconds. The result is 0 if the key should not expire.
- * @param ttl a number of units, also as a string, or a duration like `1h`. Any other value causes a warning,
- * and the key does not expire.
+ * @param ttl a number of units, also as a string, or a duration like `1h`.
+ * @throws ShiplogError `bad-request` for any other value.
  */
 export function lifetimeMsOf(ttl: unknown, unitMs: number): number {
   if (ttl == null || ttl === false) return 0;
@@ -42,8 +42,7 @@ export function lifetimeMsOf(ttl: unknown, unitMs: number): number {
   const parsed = typeof ttl === 'string' ? parseDuration(ttl) : '';
   // A duration of `0s` means that the key is due at once, and not that it stays.
   if (typeof parsed === 'number') return Math.max(1, parsed);
-  warnOnce("ttl is no lifetime, expected a number or a duration like '1h', so the key does not expire");
-  return 0;
+  throw new CodedError('bad-request', "ttl is no lifetime, expected a number or a duration like '1h'");
 }
 
 /**

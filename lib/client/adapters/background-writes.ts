@@ -95,18 +95,24 @@ export class BackgroundWrites {
   }
 
   /**
-   * Drops a key's write from the backlog, and waits for its background writes. Call this before changing the
-   * key without `run`, or a late write could undo the change.
+   * Changes a key without `run`. It drops the key's write from the backlog and waits for its background writes, or a
+   * late write could undo the change. Without such writes, the change begins at once, and so keeps its place among
+   * the program's calls.
    */
-  async supersede(key: string): Promise<void> {
+  supersede<Result>(key: string, change: () => Promise<Result>): Promise<Result> {
     this.#removeFromBacklog(key);
-    await this.#running.get(key);
+    const changing = this.#running.get(key)?.then(change);
+    if (changing === undefined) return change();
+    // Later writes of the key wait for the change. Its caller gets its error.
+    this.#continueInBackground(key, Promise.allSettled([changing]));
+    return changing;
   }
 
-  /** Calls `supersede` for all keys that begin with `start`. */
-  async supersedeAll(start: string): Promise<void> {
-    const keys = [...this.#backlog.keys(), ...this.#running.keys()].filter((key) => key.startsWith(start));
-    await Promise.all(keys.map((key) => this.supersede(key)));
+  /** Works like `supersede`, for all keys that begin with `start`. */
+  supersedeAll(start: string, change: () => Promise<void>): Promise<void> {
+    for (const key of this.#backlog.keys()) if (key.startsWith(start)) this.#removeFromBacklog(key);
+    const running = [...this.#running].flatMap(([key, ended]) => (key.startsWith(start) ? [ended] : []));
+    return running.length === 0 ? change() : Promise.all(running).then(change);
   }
 
   #removeFromBacklog(key: string): void {
@@ -157,7 +163,7 @@ export class BackgroundWrites {
     }
   }
 
-  #continueInBackground(key: string, sending: Promise<void>): void {
+  #continueInBackground(key: string, sending: Promise<unknown>): void {
     const ended = Promise.allSettled([this.#running.get(key), sending]).then(([, result]) => {
       if (this.#running.get(key) === ended) this.#running.delete(key);
       if (this.#running.size === 0) this.#sendBacklog();

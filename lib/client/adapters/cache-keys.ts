@@ -73,12 +73,12 @@ export class CacheKeys {
 
   /** Deletes a key, and returns whether the cluster had it. */
   del(key: string): Promise<boolean> {
-    const deleting = this.#writes.supersede(key).then(() => this.#keys.del(key));
+    const deleting = this.#writes.supersede(key, () => this.#keys.del(key));
     return this.#track([key], this.#writeCount, deleting);
   }
 
   clear(start: string): Promise<void> {
-    const clearing = this.#writes.supersedeAll(start).then(() => this.#keys.clear(start));
+    const clearing = this.#writes.supersedeAll(start, () => this.#keys.clear(start));
     return this.#track(this.replacedKeys(start), this.#writeCount, clearing);
   }
 

@@ -11,6 +11,7 @@
 import { CodedError } from '../../base/coded-error.ts';
 import { isBytes } from '../calls/bytes.ts';
 import type { Client, ReadValue } from '../index.ts';
+import { mayQueueCalls } from '../queues/may-queue-calls.ts';
 
 const KEY_BYTES_MAX = 1_024;
 const LONG_KEYS = '~shiplog-long/';
@@ -24,6 +25,7 @@ export class KeySpace {
   readonly #longPrefix: string;
   /** The room after the prefix. A longer key is stored as a long key. */
   readonly #keyBytesMax: number;
+  #lastDigest: Promise<unknown> | undefined;
 
   constructor(client: Client, prefix: string) {
     this.#client = client;
@@ -120,7 +122,11 @@ export class KeySpace {
   }
 
   async #storedLongKeyOf(key: string): Promise<string> {
-    const digest = await crypto.subtle.digest('SHA-256', ENCODER.encode(JSON.stringify(key)));
+    const hashing = crypto.subtle.digest('SHA-256', ENCODER.encode(JSON.stringify(key)));
+    // Digests finish in any order, but the writes have to reach the client in the order of their calls.
+    const inOrder = this.#lastDigest?.then(() => hashing) ?? hashing;
+    if (mayQueueCalls()) this.#lastDigest = inOrder;
+    const digest = await inOrder;
     const hex = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, '0')).join('');
     return `${this.#longPrefix}${this.#shorten(key)}~${hex}`;
   }

@@ -81,8 +81,9 @@ export class ShiplogStore extends session.Store {
     withCallback(callback, async () => {
       // The session is serialized before the wait, because the caller may go on changing the object.
       const text = JSON.stringify(data);
-      await this.#renewals.supersede(id);
-      await this.client.set(this.#prefix + id, text, { ttl }).finally(() => this.#endedIds.delete(id));
+      await this.#renewals
+        .supersede(id, () => this.client.set(this.#prefix + id, text, { ttl }))
+        .finally(() => this.#endedIds.delete(id));
     });
   }
 
@@ -110,8 +111,7 @@ export class ShiplogStore extends session.Store {
 
   destroy(id: string, callback?: Callback): void {
     withCallback(callback, async () => {
-      await this.#renewals.supersede(id);
-      await this.#delete(id);
+      await this.#renewals.supersede(id, () => this.#delete(id));
     });
   }
 

@@ -45,6 +45,7 @@ export const CONSTRUCTORS = {
 const KEYV_ENTRY = objectKindOf({
   options: { key: ANY, value: ANY, ttl: ANY },
   hazards: WRITING,
+  refuses: 'hazards',
   needsObject: true,
 });
 
@@ -56,7 +57,7 @@ export const KEYV = {
   set: { takes: { key: ANY, value: ANY, ttl: NO_DRY_RUN }, hazards: WRITING },
   setMany: { takes: { entries: arrayOf(KEYV_ENTRY) }, hazards: WRITING },
   delete: { takes: { key: ANY }, hazards: ['condition'] },
-  clear: { hazards: DELETING, refuses: ['prefix', 'match', 'pattern'] },
+  clear: { hazards: DELETING, refuses: 'hazards' },
   iterator: { takes: { namespace: optional(TEXT) }, hazards: ['selection'], throws: true },
 } as const satisfies Table;
 
@@ -74,7 +75,7 @@ export const SESSION_STORE = {
   destroy: { takes: { id: ANY, callback: CALLBACK }, hazards: ['condition'], throws: true },
   all: ALL_SESSIONS,
   length: ALL_SESSIONS,
-  clear: { ...ALL_SESSIONS, hazards: DELETING },
+  clear: { ...ALL_SESSIONS, hazards: DELETING, refuses: 'hazards' },
 } as const satisfies Table;
 
 const FOLDER = {
@@ -87,15 +88,16 @@ export const DRIVER = {
   hasItem: { takes: { key: TEXT } },
   getItem: { takes: { key: TEXT } },
   getMeta: { takes: { key: TEXT } },
-  setItem: { takes: { key: TEXT, value: ANY }, options: { ttl: ANY }, hazards: WRITING },
+  setItem: { takes: { key: TEXT, value: ANY }, options: { ttl: ANY }, hazards: WRITING, refuses: 'hazards' },
   // unstorage turns `setItem` of undefined into `removeItem`, with the same options.
   removeItem: {
     takes: { key: TEXT },
     options: { removeMeta: ANY, removeMata: ANY, ttl: ANY },
     hazards: ['condition'],
+    refuses: 'hazards',
   },
   getKeys: FOLDER,
-  clear: { ...FOLDER, options: {}, hazards: DELETING },
+  clear: { ...FOLDER, options: {}, hazards: DELETING, refuses: 'hazards' },
   watch: { takes: { listener: FUNCTION }, hazards: ['selection'] },
   getInstance: { throws: true },
   dispose: { throws: true },
@@ -112,6 +114,7 @@ const DELETION_LIMIT: Kind = (limit, name) => {
 const FLAG = optional(
   preferred('true or false', 'Level takes it for true', (value) => typeof value === 'boolean'),
 );
+/** A program's own options of a write reach Level's hooks and events, so none is refused. */
 const LEVEL_WRITE = { options: { ...ENCODINGS, sync: ANY, sublevel: ANY }, hazards: WRITING };
 const LEVEL_RANGE = { gt: ANY, gte: ANY, lt: ANY, lte: ANY, limit: LIMIT, reverse: ANY, snapshot: ANY };
 const LEVEL_ITERATION = {
@@ -134,6 +137,7 @@ export const LEVEL = {
   clear: {
     options: { ...LEVEL_RANGE, ...ENCODINGS, limit: DELETION_LIMIT },
     hazards: DELETING,
+    refuses: 'hazards',
   },
   iterator: LEVEL_ITERATION,
   keys: LEVEL_ITERATION,

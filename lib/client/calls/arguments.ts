@@ -3,9 +3,9 @@
  * one table, and `guard` makes every call pass that description first. So a wrong call fails alone, before it is
  * combined with others. The node checks everything else.
  *
- * A call is refused only if carrying it out would be wrong for every caller. Programs share one object of options
- * among several libraries, and pass methods as callbacks. So an unknown option or a surplus argument is ignored with
- * one warning, which gives advice if the option may cost data (see `hazards.ts`).
+ * A client's method that writes refuses an unknown option or a surplus argument, because it may be a lifetime, a
+ * condition or a limit. Other methods ignore it with one warning: programs share one object of options among
+ * libraries, and frameworks pass their own to adapters. `hazards.ts` recognizes the options that may cost data.
  */
 import { CodedError } from '../../base/coded-error.ts';
 import { rejected } from '../errors.ts';
@@ -32,8 +32,11 @@ export interface Signature {
   readonly options?: Kinds;
   /** What a slip in a call could cost. A method with hazards also warns of surplus arguments. */
   readonly hazards?: readonly Hazard[];
-  /** The method refuses these unknown options. Each is in lower case, and is one of the method's hazards. */
-  readonly refuses?: readonly string[];
+  /**
+   * The unknown options that the method refuses. `all` also covers surplus arguments. `hazards` spares a lifetime
+   * beside `ttl`, as in `{ ttl, expirationTtl }`.
+   */
+  readonly refuses?: 'all' | 'hazards';
   /** True if the method refuses anything but an object in the place of its options. */
   readonly needsObject?: true;
   /** True if the method returns no promise, and so has to throw its refusal. */
@@ -81,7 +84,10 @@ export function checkOf(method: string, signature: Signature): (given: unknown[]
     if (!checksSurplus) return;
     for (let index = optionsIndex + 1; index < given.length; index += 1) {
       if (isChange) NO_DRY_RUN(given[index], `argument ${index + 1} of ${method}`);
-      if (given[index] != null) warnOnce(`${method} takes no argument ${index + 1}, and ignores it`);
+      if (given[index] == null) continue;
+      const finding = `${method} takes no argument ${index + 1}`;
+      if (signature.refuses === 'all') throw new CodedError('bad-request', finding);
+      warnOnce(`${finding}, and ignores it`);
     }
   };
 }
@@ -94,7 +100,9 @@ function checkedOptions(method: string, signature: Signature, given: unknown): o
     const subject = `the options argument of ${method}`;
     const example = hazards.includes('selection') && 'prefix' in options ? " like { prefix: 'user/' }" : '';
     const expected = signature.options === undefined ? 'none' : `an object${example}`;
-    if (signature.needsObject || isMisplaced(given, hazards)) refuse(subject, given, expected);
+    if (signature.needsObject || signature.refuses === 'all' || isMisplaced(given, hazards)) {
+      refuse(subject, given, expected);
+    }
     warnOnce(`${mismatchOf(subject, given, expected)}, so it is ignored`);
     return undefined;
   }
@@ -108,18 +116,24 @@ function checkedOptions(method: string, signature: Signature, given: unknown): o
 }
 
 function checkUnknownOption(method: string, signature: Signature, given: Fields, name: string): void {
-  const { options = {}, hazards = [], refuses = [] } = signature;
+  const { options = {}, hazards = [], refuses } = signature;
   if (isDryRunName(name) && hazards.includes('condition') && !('isDryRun' in options)) {
     return NO_DRY_RUN(given, `an option of ${method}`);
   }
   const finding = `${method} has no option ${name}`;
   const advice = adviceFor(name, Object.keys(options), hazards);
+  if (refuses === 'all') {
+    const known = Object.keys(options).join(', ') || 'none';
+    throw new CodedError('bad-request', `${finding}: ${advice ?? `it takes ${known}`}`);
+  }
   if (advice === undefined) return warnOnce(`${finding}, and ignores it`, name);
   const meant = misspeltOptionOf(name, hazards);
   if (meant !== undefined && meant in options && given[meant] === undefined && given[name]) {
     throw new CodedError('bad-request', `${finding}: use ${meant}`);
   }
-  if (refuses.includes(name.toLowerCase())) throw new CodedError('bad-request', `${finding}: ${advice}`);
+  const isStatedToo =
+    'ttl' in options && given['ttl'] != null && adviceFor(name, [], ['lifetime']) !== undefined;
+  if (refuses === 'hazards' && !isStatedToo) throw new CodedError('bad-request', `${finding}: ${advice}`);
   warnOnce(`${finding}, and ignores it: ${advice}`);
 }
 

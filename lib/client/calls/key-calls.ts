@@ -10,6 +10,7 @@ import type {
   Written,
 } from '../call-types.ts';
 import { type GatherTarget, Gatherer } from '../queues/gatherer.ts';
+import type { Turn } from '../queues/write-order.ts';
 import type { Session } from '../session.ts';
 import type { Deadline } from '../time/deadline.ts';
 import { sendable } from './bytes.ts';
@@ -18,6 +19,12 @@ import * as calls from './calls.ts';
 type Write = BatchOperation<string | Uint8Array>;
 type Increment = Extract<BatchOperation, { readonly incr: string }>;
 type Touch = Extract<BatchOperation, { readonly touch: string }>;
+
+interface LastTouch {
+  readonly terms: string;
+  readonly turn: Turn | undefined;
+  readonly touching: Promise<Written | undefined>;
+}
 
 /** A method throws synchronously if its options contradict each other, or if its signal has aborted. */
 export class KeyCalls {
@@ -28,8 +35,8 @@ export class KeyCalls {
   /** Increments have their own requests, so that a counter at its limit does not delay other writes. */
   readonly #increments: Gatherer<Increment, bigint>;
   readonly #touches: Gatherer<Touch, Written | undefined>;
-  /** The touches of this turn of the event loop, by their arguments. */
-  readonly #touchesOfTurn = new Map<string, Promise<Written | undefined>>();
+  /** The last touch of each key in this turn of the event loop. */
+  readonly #lastTouches = new Map<string, LastTouch>();
 
   constructor(session: Session) {
     this.#session = session;
@@ -49,15 +56,15 @@ export class KeyCalls {
   }
 
   get(key: string, options: CallOptions | undefined): Promise<string | undefined> {
-    return this.#reads.add(key, key.length, options, valueIn);
+    return this.#reads.add(key, key, key.length, options, valueIn);
   }
 
   entry(key: string, options: CallOptions | undefined): Promise<ReadValue | undefined> {
-    return this.#reads.add(key, key.length, options);
+    return this.#reads.add(key, key, key.length, options);
   }
 
   entryBytes(key: string, options: CallOptions | undefined): Promise<ReadValue<Uint8Array> | undefined> {
-    return this.#byteReads.add(key, key.length, options);
+    return this.#byteReads.add(key, key, key.length, options);
   }
 
   set(
@@ -70,22 +77,22 @@ export class KeyCalls {
       options === undefined
         ? { set: key, value }
         : { set: key, value, ttl: calls.ttlOf(options), expires: options.expires };
-    return this.#change(operation, key.length + value.length, options) as Promise<Written>;
+    return this.#change(key, operation, key.length + value.length, options) as Promise<Written>;
   }
 
   /** Resolves to undefined if the key did not exist. */
   del(key: string, options: (WriteOptions & CallOptions) | undefined): Promise<Written | undefined> {
-    return this.#change({ del: key }, key.length, options);
+    return this.#change(key, { del: key }, key.length, options);
   }
 
   incr(givenKey: string | number, options: IncrementOptions & CallOptions): Promise<bigint> {
     const key = String(givenKey);
     const { by, max, ttl, window } = options;
     const increment = { incr: key, by: decimalOf(by), max: decimalOf(max), ttl, window };
-    if (isUnconditional(options)) return this.#increments.add(increment, key.length, options);
-    return this.#session
-      .within(options, (deadline) => this.#increment([increment], options, deadline))
-      .then(([count]) => count!);
+    if (isUnconditional(options)) return this.#increments.add(key, increment, key.length, options);
+    return this.#alone(key, options, (deadline) => this.#increment([increment], options, deadline)).then(
+      ([count]) => count!,
+    );
   }
 
   /** Resolves to undefined if the key did not exist. */
@@ -97,16 +104,19 @@ export class KeyCalls {
     const key = String(givenKey);
     const touch = { touch: key, ttl };
     if (!isUnconditional(options)) {
-      return this.#session
-        .within(options, (deadline) => this.#touch([touch], options, deadline))
-        .then(([written]) => written);
+      return this.#alone(key, options, (deadline) => this.#touch([touch], options, deadline)).then(
+        ([written]) => written,
+      );
     }
-    if (options.signal != null) return this.#touches.add(touch, key.length, options);
-    // Each touch is a write on every node, so identical touches of one turn are sent only once.
-    const name = `${ttl} ${options.ack} ${options.timeout} ${key}`;
-    if (this.#touchesOfTurn.size === 0) void Promise.resolve().then(() => this.#touchesOfTurn.clear());
-    const touching = this.#touchesOfTurn.get(name) ?? this.#touches.add(touch, key.length, options);
-    this.#touchesOfTurn.set(name, touching);
+    if (options.signal != null) return this.#touches.add(key, touch, key.length, options);
+    // Each touch is a write on every node, so identical touches with no write between them are sent only once.
+    const { writeOrder } = this.#session.nodes;
+    const terms = `${ttl} ${options.ack} ${options.timeout}`;
+    const last = this.#lastTouches.get(key);
+    if (last?.terms === terms && last.turn === writeOrder?.latestOf(key)) return last.touching;
+    if (this.#lastTouches.size === 0) void Promise.resolve().then(() => this.#lastTouches.clear());
+    const touching = this.#touches.add(key, touch, key.length, options);
+    this.#lastTouches.set(key, { terms, turn: writeOrder?.latestOf(key), touching });
     return touching;
   }
 
@@ -117,6 +127,7 @@ export class KeyCalls {
     const { nodes } = this.#session;
     return new Gatherer({
       ...sender,
+      order: lane === 'write' ? nodes.writeOrder : undefined,
       timeoutMsOf: (options) => nodes.timeoutMsOf(options),
       isBusy: () => nodes.isBusy(lane),
       onAborted: (item, request) => {
@@ -126,14 +137,27 @@ export class KeyCalls {
   }
 
   #change(
+    key: string,
     operation: Write,
     length: number,
     options: (WriteOptions & CallOptions) | undefined,
   ): Promise<Written | undefined> {
-    if (isUnconditional(options)) return this.#writes.add(operation, length, options);
-    return this.#session
-      .within(options!, (deadline) => this.#write([operation], options!, deadline))
-      .then(([written]) => written);
+    if (isUnconditional(options)) return this.#writes.add(key, operation, length, options);
+    return this.#alone(key, options!, (deadline) => this.#write([operation], options!, deadline)).then(
+      ([written]) => written,
+    );
+  }
+
+  /** Sends a write that shares no request. */
+  #alone<Result>(
+    key: string,
+    options: CallOptions,
+    send: (deadline: Deadline) => Promise<Result>,
+  ): Promise<Result> {
+    const session = this.#session;
+    return session.within(options, (deadline) =>
+      session.inOrder({ written: [key] }, deadline, () => send(deadline)),
+    );
   }
 
   async #read(keys: readonly string[], deadline: Deadline): Promise<readonly (ReadValue | undefined)[]> {

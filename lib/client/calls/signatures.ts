@@ -36,14 +36,9 @@ const KEYS_OR_PREFIX = kind(
   (value) => Array.isArray(value) || typeof (value as { prefix?: unknown } | null)?.prefix === 'string',
 );
 
-/** The client has long refused these names, so no working program passes them. */
-const FOREIGN_LIFETIMES = ['ex', 'px', 'exat', 'pxat', 'keepttl', 'expiration', 'expirationttl', 'expirein'];
-const FOREIGN_CONDITIONS = ['nx', 'xx', 'condition', 'ifmatch', 'get'];
-const VALUE_WRITE = {
-  hazards: ['lifetime', 'condition'],
-  refuses: [...FOREIGN_LIFETIMES, ...FOREIGN_CONDITIONS],
-  needsObject: true,
-} as const;
+const VALUE_WRITE = { hazards: ['lifetime', 'condition'], refuses: 'all' } as const;
+const OPERATION = { hazards: ['condition'], refuses: 'all' } as const;
+const DELETION = { hazards: ['selection', 'condition'], refuses: 'all' } as const;
 
 const CALL = { timeout: ANY, signal: ANY };
 const WRITE = { ack: ANY, ...CALL };
@@ -69,7 +64,7 @@ const UPDATE = {
   options: { ttl: DURATION, ...WRITE },
   ...VALUE_WRITE,
 } as const;
-const KEY_CHANGE = { options: CONDITIONAL, hazards: ['condition'] } as const;
+const KEY_CHANGE = { options: CONDITIONAL, ...OPERATION };
 
 export const CLIENT = {
   get: READ,
@@ -83,14 +78,14 @@ export const CLIENT = {
     options: { ttl: DURATION, expires: TIME, ...CONDITIONAL },
     ...VALUE_WRITE,
   },
-  del: { takes: { key: KEY }, ...KEY_CHANGE, refuses: FOREIGN_CONDITIONS },
-  touch: { takes: { key: KEY_OR_NUMBER, ttl: DURATION }, ...KEY_CHANGE, refuses: FOREIGN_CONDITIONS },
+  del: { takes: { key: KEY }, ...KEY_CHANGE },
+  touch: { takes: { key: KEY_OR_NUMBER, ttl: DURATION }, ...KEY_CHANGE },
   incr: {
     takes: { key: KEY_OR_NUMBER },
     options: { by: ANY, max: ANY, ttl: DURATION, window: DURATION, ...CONDITIONAL },
     ...VALUE_WRITE,
   },
-  batch: { takes: { operations: ARRAY }, options: WRITE, hazards: ['lifetime', 'condition'] },
+  batch: { takes: { operations: ARRAY }, options: WRITE, ...VALUE_WRITE },
   update: UPDATE,
   updateBytes: UPDATE,
   list: ITERATION,
@@ -101,12 +96,18 @@ export const CLIENT = {
   count: { ...LISTING, options: { ...RANGE, limit: ANY, reverse: ANY, min: ANY, ...CALL } },
   clear: {
     options: { ...RANGE, all: ANY, reverse: ANY, ...CALL },
-    hazards: ['selection', 'condition'],
+    ...DELETION,
   },
   watch: WATCHING,
   watchBytes: WATCHING,
   lock: { takes: { name: TEXT }, options: { ttl: DURATION, ...WRITE }, ...VALUE_WRITE },
-  json: { takes: { prefix: TEXT }, options: {}, hazards: ['lifetime', 'scope'], throws: true },
+  json: {
+    takes: { prefix: TEXT },
+    options: {},
+    hazards: ['lifetime', 'scope'],
+    refuses: 'hazards',
+    throws: true,
+  },
   at: { takes: { position: ANY }, throws: true },
   settle: { takes: { keys: KEYS_OR_PREFIX }, options: CALL },
   reconfigure: { ...CONNECT, options: ACCESS, throws: true },
@@ -126,10 +127,8 @@ export const JSON_VIEW = {
 
 const PROMOTION = objectKindOf({
   options: { force: ANY, acceptLoss: ANY, isDryRun: ANY, expectKind: ANY },
-  hazards: ['condition'],
+  ...OPERATION,
 });
-
-const OPERATION = { hazards: ['condition'] } as const;
 
 export const SINGLE_NODE = {
   get: { takes: { key: TEXT }, options: { min: ANY } },
@@ -145,15 +144,15 @@ export const SINGLE_NODE = {
   deleteKeys: {
     takes: { range: objectKindOf(CLIENT.clear) },
     options: { ack: ANY },
-    hazards: ['selection', 'condition'],
+    ...DELETION,
     throws: true,
   },
-  promote: { takes: { options: PROMOTION, signal: NO_DRY_RUN }, hazards: ['condition'], throws: true },
+  promote: { takes: { options: PROMOTION, signal: NO_DRY_RUN }, ...OPERATION, throws: true },
   digest: { takes: { atLsn: COUNT } },
   forget: { takes: { node: TEXT }, ...OPERATION },
   rejoin: OPERATION,
   finishUpgrade: OPERATION,
-  pauseFailover: { hazards: ['lifetime', 'condition'] },
+  pauseFailover: VALUE_WRITE,
   resumeFailover: OPERATION,
   primaryPosition: {},
   traffic: {},

@@ -66,7 +66,9 @@ async function runUpdate<Value extends string | Uint8Array>(
       { ack },
     );
     try {
-      await session.send(withReservation(write, { lengthMs, id: reservation?.id }), deadline);
+      // The update takes its turn only now, because `change` may itself wait for a write of the key.
+      const call = withReservation(write, { lengthMs, id: reservation?.id });
+      await session.inOrder({ written: [key] }, deadline, () => session.send(call, deadline));
       return value;
     } catch (error) {
       if (!(error instanceof PreconditionFailed) || pauseMs > deadline.leftMs) throw error;

@@ -1,16 +1,24 @@
-/** Combines the calls that a program makes in one turn of the event loop into one request. */
+/**
+ * Combines the calls that a program makes in one turn of the event loop into one request.
+ *
+ * A write whose key has an unfinished earlier write joins a held group instead, with the other writes that wait for the
+ * same request. So it delays no other key, and all writes that pile up on a busy key take one more request.
+ */
 import { isShiplogError } from '../../base/coded-error.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { CallOptions } from '../call-types.ts';
 import { httpStatusOf } from '../errors.ts';
-import { Deadline } from '../time/deadline.ts';
+import { Deadline, waitForWrite } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
+import type { Turn, WriteOrder } from './write-order.ts';
 
 export interface GatherOptions extends CallOptions {
   readonly ack?: AckLevel | undefined;
 }
 
 export interface GatherTarget<Item, Result> {
+  /** This is undefined if the calls may run in any order. */
+  readonly order: WriteOrder | undefined;
   /** Sends the items in one request, and returns one result for each item. */
   send(items: readonly Item[], ack: AckLevel | undefined, deadline: Deadline): Promise<readonly Result[]>;
   timeoutMsOf(options: CallOptions): number;
@@ -21,6 +29,7 @@ export interface GatherTarget<Item, Result> {
 }
 
 interface GatheredCall<Item, Result> {
+  readonly key: string;
   readonly item: Item;
   readonly signal: AbortSignal | undefined;
   readonly convert: (result: Result) => unknown;
@@ -33,11 +42,20 @@ interface GatheredCall<Item, Result> {
 
 /** The calls that will share one request. */
 interface Group<Item, Result> {
+  /** The result of `groupNameOf`. */
+  readonly name: string;
+  /** Tells the groups of one name apart, by the turn for which they wait. */
+  readonly id: string;
+  readonly turn: Turn | undefined;
+  readonly signals: CallSignals<Item, Result> | undefined;
   readonly timeoutMs: number;
   readonly ack: AckLevel | undefined;
   readonly calls: GatheredCall<Item, Result>[];
   /** The number of characters in the keys and values of the calls. */
   length: number;
+  /** A held group has its deadline from the start. Any other gets it when it leaves. */
+  deadline?: Deadline;
+  isClosed?: true;
 }
 
 /** A larger burst is split, so that the node can work on one request while the program prepares the next. */
@@ -48,11 +66,13 @@ const CALLS_MAX = 1_000;
 const LENGTH_MAX = 1 << 20;
 /** While new requests have to wait anyway, the gatherer collects calls for this long, not for one turn. */
 const BUSY_GATHER_MS = 10;
+/** A held group's calls share its deadline, so it takes no further call once less than this share is left. */
+const LEFT_SHARE_MIN = 0.9;
 
 export class Gatherer<Item, Result> {
   readonly #target: GatherTarget<Item, Result>;
-  /** The groups that still accept calls, by the result of `groupNameOf`. */
-  readonly #groups = new Map<string, Group<Item, Result>>();
+  /** The groups that still accept calls, by their ids and by their turns. */
+  readonly #groups = new Map<string | Turn, Group<Item, Result>>();
 
   constructor(target: GatherTarget<Item, Result>) {
     this.#target = target;
@@ -65,6 +85,7 @@ export class Gatherer<Item, Result> {
    * @throws synchronously if the options are invalid or the signal has already aborted.
    */
   add<Converted = Result>(
+    key: string,
     item: Item,
     length: number,
     options: GatherOptions | undefined,
@@ -72,54 +93,92 @@ export class Gatherer<Item, Result> {
   ): Promise<Converted> {
     const signal = options?.signal ?? undefined;
     signal?.throwIfAborted();
-    const name = groupNameOf(options);
-    let group = this.#groups.get(name);
-    if (group !== undefined && (group.calls.length >= CALLS_MAX || group.length + length > LENGTH_MAX)) {
-      this.#flush(name, group);
-      group = undefined;
-    }
-    group ??= this.#open(name, options ?? {});
+    const group = this.#groupFor(key, length, options);
     group.length += length;
-    const { calls } = group;
-    return new Promise((resolve, reject) => void calls.push({ item, signal, convert, resolve, reject }));
+    this.#target.order?.add(key, group.turn!);
+    return new Promise((resolve, reject) => {
+      const call = { key, item, signal, convert, resolve, reject };
+      group.calls.push(call);
+      group.signals?.follow(call);
+    });
   }
 
-  #open(name: string, options: GatherOptions): Group<Item, Result> {
-    const group = { timeoutMs: this.#target.timeoutMsOf(options), ack: options.ack, calls: [], length: 0 };
-    this.#groups.set(name, group);
-    const flush = (): void => this.#flush(name, group);
-    if (this.#target.isBusy()) RUNTIME_TIMERS.setTimer(BUSY_GATHER_MS, flush);
+  #groupFor(key: string, length: number, options: GatherOptions | undefined): Group<Item, Result> {
+    const name = groupNameOf(options);
+    const earlier = this.#target.order?.latestOf(key);
+    // A node runs the operations of one request in their order.
+    const own = earlier && this.#groups.get(earlier);
+    if (own?.name === name && hasRoom(own, length)) return own;
+    const id = earlier === undefined ? name : `${name} after ${earlier.number}`;
+    const group = this.#groups.get(id);
+    if (group !== undefined && hasRoom(group, length)) return group;
+    if (group !== undefined && earlier === undefined) this.#flush(group);
+    return this.#open({ name, id }, earlier, options ?? {});
+  }
+
+  #open(
+    names: Pick<Group<Item, Result>, 'name' | 'id'>,
+    earlier: Turn | undefined,
+    options: GatherOptions,
+  ): Group<Item, Result> {
+    const target = this.#target;
+    const group: Group<Item, Result> = {
+      name: names.name,
+      id: names.id,
+      timeoutMs: target.timeoutMsOf(options),
+      ack: options.ack,
+      turn: target.order?.begin(earlier === undefined ? [] : [earlier]),
+      signals: options.signal == null ? undefined : new CallSignals(target),
+      calls: [],
+      length: 0,
+    };
+    this.#groups.set(group.id, group);
+    if (group.turn !== undefined) this.#groups.set(group.turn, group);
+    const flush = (): void => this.#flush(group);
+    if (earlier !== undefined) {
+      group.deadline = new Deadline(group.timeoutMs, group.signals?.allAborted);
+      waitForWrite(earlier.ended, group.deadline).then(flush, (error: unknown) => {
+        this.#close(group);
+        group.calls.forEach(({ reject }) => reject(error));
+        this.#finish(group);
+      });
+    } else if (target.isBusy()) RUNTIME_TIMERS.setTimer(BUSY_GATHER_MS, flush);
     else void Promise.resolve().then(flush);
     return group;
   }
 
-  #flush(name: string, group: Group<Item, Result>): void {
-    if (this.#groups.get(name) !== group) return;
-    this.#groups.delete(name);
-    const { calls, ack, timeoutMs } = group;
-    const signals = calls[0]!.signal === undefined ? undefined : followSignals(calls, this.#target);
-    if (signals?.allAborted.aborted === true) return;
-    const deadline = new Deadline(timeoutMs, signals?.allAborted);
-    void this.#send(calls, ack, deadline).then(() => {
-      deadline.cancel();
-      signals?.detach();
-    });
+  #flush(group: Group<Item, Result>): void {
+    if (group.isClosed) return;
+    this.#close(group);
+    if (group.signals?.allAborted.aborted === true) return this.#finish(group);
+    group.deadline ??= new Deadline(group.timeoutMs, group.signals?.allAborted);
+    void this.#send(group.calls, group).then(() => this.#finish(group));
+  }
+
+  #close(group: Group<Item, Result>): void {
+    group.isClosed = true;
+    if (this.#groups.get(group.id) === group) this.#groups.delete(group.id);
+    if (group.turn !== undefined) this.#groups.delete(group.turn);
+  }
+
+  #finish({ deadline, signals, turn }: Group<Item, Result>): void {
+    deadline?.cancel();
+    signals?.detach();
+    this.#target.order?.end(turn!);
   }
 
   /** Sends the calls whose signals have not aborted, and settles their promises. This method never fails. */
-  async #send(
-    gathered: readonly GatheredCall<Item, Result>[],
-    ack: AckLevel | undefined,
-    deadline: Deadline,
-  ): Promise<void> {
-    const calls =
-      deadline.signal === undefined ? gathered : gathered.filter(({ signal }) => !signal!.aborted);
+  async #send(gathered: readonly GatheredCall<Item, Result>[], group: Group<Item, Result>): Promise<void> {
+    const { signals, ack, deadline } = group;
+    const calls = signals === undefined ? gathered : gathered.filter(({ signal }) => !signal!.aborted);
     if (calls.length === 0) return;
     try {
       const items = calls.map(({ item }) => item);
-      const request = this.#target.send(items, ack, deadline);
-      if (deadline.signal !== undefined) for (const call of calls) call.request = request;
+      const request = this.#target.send(items, ack, deadline!);
+      if (signals !== undefined) for (const call of calls) call.request = request;
       const results = await request;
+      // End the turn before the callers go on, so that their next writes are not held.
+      if (gathered === group.calls) this.#finish(group);
       calls.forEach(({ convert, resolve }, index) => resolve(convert(results[index]!) as never));
     } catch (error) {
       if (calls.length === 1 || !maySucceedInParts(error)) {
@@ -128,12 +187,27 @@ export class Gatherer<Item, Result> {
       }
       // Send each half of the calls separately, so that in the end only the calls at fault fail.
       const half = calls.length >> 1;
-      await Promise.all([
-        this.#send(calls.slice(0, half), ack, deadline),
-        this.#send(calls.slice(half), ack, deadline),
-      ]);
+      const first = this.#send(calls.slice(0, half), group);
+      if (group.turn !== undefined && !commute(calls)) await first;
+      await Promise.all([first, this.#send(calls.slice(half), group)]);
     }
   }
+}
+
+function hasRoom<Item, Result>(group: Group<Item, Result>, length: number): boolean {
+  const { calls, signals, deadline } = group;
+  if (calls.length >= CALLS_MAX || group.length + length > LENGTH_MAX) return false;
+  if (signals?.allAborted.aborted === true) return false;
+  return deadline === undefined || deadline.leftMs >= LEFT_SHARE_MIN * deadline.timeoutMs;
+}
+
+/** Returns true if the writes of each key are identical, like the increments of a counter at its limit. */
+function commute<Item, Result>(writes: readonly GatheredCall<Item, Result>[]): boolean {
+  const lastByKey = new Map(writes.map(({ key, item }) => [key, item as Record<string, unknown>]));
+  return writes.every(({ key, item }) => {
+    const [one, last] = [item as Record<string, unknown>, lastByKey.get(key)!];
+    return Object.keys({ ...one, ...last }).every((field) => one[field] === last[field]);
+  });
 }
 
 function unchanged(result: unknown): unknown {
@@ -162,34 +236,36 @@ function groupNameOf(options: GatherOptions | undefined): string {
   return `${timeout} ${ack} ${signal != null}`;
 }
 
-/** Rejects each call when its signal aborts. `allAborted` aborts once every call has been rejected so. */
-function followSignals<Item, Result>(
-  calls: readonly GatheredCall<Item, Result>[],
-  target: GatherTarget<Item, Result>,
-): { readonly allAborted: AbortSignal; readonly detach: () => void } {
-  const callsBySignal = new Map<AbortSignal, GatheredCall<Item, Result>[]>();
-  for (const call of calls) {
-    const sharing = callsBySignal.get(call.signal!);
-    if (sharing === undefined) callsBySignal.set(call.signal!, [call]);
-    else sharing.push(call);
+/** Rejects each call of a group when its signal aborts. */
+class CallSignals<Item, Result> {
+  readonly #target: GatherTarget<Item, Result>;
+  readonly #callsBySignal = new Map<AbortSignal, GatheredCall<Item, Result>[]>();
+  readonly #controller = new AbortController();
+  /** Aborts once every call has been rejected so. */
+  readonly allAborted = this.#controller.signal;
+
+  constructor(target: GatherTarget<Item, Result>) {
+    this.#target = target;
   }
-  const controller = new AbortController();
-  const rejectCallsOf = (signal: AbortSignal): void => {
-    signal.removeEventListener('abort', onAbort);
-    for (const { item, request, reject } of callsBySignal.get(signal)!) {
-      if (request !== undefined) target.onAborted(item, request);
+
+  follow(call: GatheredCall<Item, Result>): void {
+    const sharing = this.#callsBySignal.get(call.signal!);
+    if (sharing !== undefined) return void sharing.push(call);
+    this.#callsBySignal.set(call.signal!, [call]);
+    call.signal!.addEventListener('abort', this.#onAbort, { once: true });
+  }
+
+  detach(): void {
+    for (const signal of this.#callsBySignal.keys()) signal.removeEventListener('abort', this.#onAbort);
+  }
+
+  readonly #onAbort = (event: Event): void => {
+    const signal = event.target as AbortSignal;
+    for (const { item, request, reject } of this.#callsBySignal.get(signal)!) {
+      if (request !== undefined) this.#target.onAborted(item, request);
       reject(signal.reason);
     }
-    callsBySignal.delete(signal);
-    if (callsBySignal.size === 0) controller.abort(signal.reason);
-  };
-  const onAbort = (event: Event): void => rejectCallsOf(event.target as AbortSignal);
-  for (const signal of callsBySignal.keys()) {
-    if (signal.aborted) rejectCallsOf(signal);
-    else signal.addEventListener('abort', onAbort);
-  }
-  return {
-    allAborted: controller.signal,
-    detach: () => callsBySignal.forEach((_calls, signal) => signal.removeEventListener('abort', onAbort)),
+    this.#callsBySignal.delete(signal);
+    if (this.#callsBySignal.size === 0) this.#controller.abort(signal.reason);
   };
 }

@@ -9,7 +9,7 @@
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { Resolution } from '../calls/resolution.ts';
-import type { Deadline } from '../time/deadline.ts';
+import { type Deadline, waitForWrite } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
 import { KeyIndex, type KeySelection } from './key-index.ts';
 
@@ -84,7 +84,7 @@ export class InDoubtWrites {
 
   /**
    * Makes later writes of these keys wait until this request has ended. Resolving it as an in-doubt write
-   * would fail the calls that still await it. An `ordered` client notes each write here. Any other client
+   * would fail the calls that still await it. The gateway's client notes each write here. Any other client
    * notes a request only when the program aborts one of the calls in it.
    */
   noteRunning(keys: readonly string[], request: Promise<unknown>): void {
@@ -116,7 +116,7 @@ export class InDoubtWrites {
     // The lookup happens once, so a request waits only for older requests, and never for itself.
     const late = this.#lateWrites(widest).map((write) => (write.ending ??= Promise.withResolvers()).promise);
     const running = [...this.#running.find(keys).keys(), ...late];
-    if (running.length > 0) await waitFor(Promise.all(running), deadline);
+    if (running.length > 0) await waitForWrite(Promise.all(running), deadline);
     const due = new Map([...this.#excess(), ...this.#givenUpWrites(widest)]);
     // Wait for all requests before reporting a failure, because the caller then cancels their timeout.
     const resolutions = Array.from(due, ([write, key]) => this.#resolveOne(write, key, ack, deadline));
@@ -156,7 +156,7 @@ export class InDoubtWrites {
     deadline: Deadline,
   ): Promise<void> {
     // If another call fails to resolve the write, this call tries again within its own deadline.
-    while (write.resolving !== undefined) await waitFor(write.resolving, deadline);
+    while (write.resolving !== undefined) await waitForWrite(write.resolving, deadline);
     if (!this.#oldestFirst.has(write)) return;
     const { idempotencyKey } = write;
     const sending = this.#send({ idempotencyKey, key, ack }, deadline).then(() => this.#forget(write));
@@ -178,17 +178,4 @@ function mayMeet({ keys, anyKeyUnder }: WriteScope, selection: KeySelection): bo
     return anyKeyUnder !== undefined && selection.some((key) => key.startsWith(anyKeyUnder));
   }
   return (anyKeyUnder === undefined ? keys : [anyKeyUnder]).some((key) => key.startsWith(selection.prefix));
-}
-
-/** Waits for a promise that never rejects, and fails if the deadline ends first. */
-async function waitFor(ended: Promise<unknown>, deadline: Deadline): Promise<void> {
-  if (!deadline.isOver) {
-    await new Promise<void>((resolve) => {
-      const removeListener = deadline.onEnd(resolve);
-      void ended.then(removeListener).then(resolve);
-    });
-  }
-  if (deadline.isOver) {
-    throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for an earlier write`);
-  }
 }

@@ -80,6 +80,19 @@ export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   signal?.throwIfAborted();
 }
 
+/** Waits for the end of an earlier write, and fails if the deadline ends first. `ended` never rejects. */
+export async function waitForWrite(ended: Promise<unknown>, deadline: Deadline): Promise<void> {
+  if (!deadline.isOver) {
+    await new Promise<void>((resolve) => {
+      const removeListener = deadline.onEnd(resolve);
+      void ended.then(removeListener).then(resolve);
+    });
+  }
+  if (deadline.isOver) {
+    throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for an earlier write`);
+  }
+}
+
 /** Waits for `work` for at most `ms`, and returns undefined if `work` takes longer. */
 export function waitAtMost<Result>(ms: number, work: Promise<Result>): Promise<Result | undefined> {
   return withDeadline(

@@ -116,7 +116,6 @@ export class Gateway {
       ...access,
       timeout: `${timeoutMs}ms`,
       fresh: true,
-      ordered: true,
       abortGrace: ABORT_GRACE,
       nodeSockets: true,
     });

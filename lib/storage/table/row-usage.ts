@@ -3,6 +3,7 @@
  * saves a random read for each key. In return, no folder or collection is complete before the last row.
  */
 import { LIMITS } from '../../base/limits.ts';
+import { compareKeys } from '../../protocol/key-order.ts';
 import { foldedKey } from '../../protocol/key-range.ts';
 import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { KeySize, Usage } from '../../protocol/usage-document.ts';
@@ -101,11 +102,4 @@ export class RowUsage implements RowSums {
 
 function compareSizes(one: KeySize, other: KeySize): number {
   return other.bytes - one.bytes || compareKeys(one.key, other.key);
-}
-
-/** Code points sort as their UTF-8 bytes do, but UTF-16 code units do not. */
-function compareKeys(one: string, other: string): number {
-  let index = 0;
-  while (index < one.length && one.charCodeAt(index) === other.charCodeAt(index)) index += 1;
-  return (one.codePointAt(index) ?? -1) - (other.codePointAt(index) ?? -1);
 }

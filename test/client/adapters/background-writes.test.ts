@@ -137,7 +137,7 @@ describe('BackgroundWrites', () => {
     await stall();
     for (const name of ['a2', 'b']) await write(name);
     let isSuperseded = false;
-    void writes.supersedeAll('a').then(() => (isSuperseded = true));
+    void writes.supersedeAll('a', async () => void (isSuperseded = true));
     await clock.tickAsync(1_000);
     expect(isSuperseded).to.equal(false);
     sent[0]!.succeed();
