@@ -112,7 +112,7 @@ describe('every command', () => {
     expect(silentAmong(lines, /is empty/)).to.deep.equal([]);
   });
 
-  it('keeps both values of a repeated option, or warns that it drops one', () => {
+  it('keeps both values of a repeated option, or refuses the second', () => {
     const lines = forEachOption((option, command) => {
       const [first, second] = samplesFor(option).map((value) => [option.long!, value]);
       if (second === undefined) return [];
@@ -120,7 +120,11 @@ describe('every command', () => {
         inspect(run([...validLine(command), ...words]).received, { depth: null });
       return receivedWith([...first!, ...second]) === receivedWith(second) ? [[...first!, ...second]] : [];
     });
-    expect(silentAmong(lines, /more than once/)).to.deep.equal([]);
+    expect(silentAmong(lines)).to.deep.equal([]);
+    expect(run(['status', '--watch', '2', '--watch', '3']).stderr).to.include('more than once');
+    for (const words of ['status --watch --watch', 'export --prefix a --prefix=a']) {
+      expect(run(words.split(' ')), words).to.include({ isRefused: false, stderr: '' });
+    }
     expect(run(['serve', '--evict', 'a/=1MiB', '--evict', 'b/=1MiB']).stderr).to.equal('');
   });
 
@@ -207,7 +211,7 @@ describe('every command', () => {
           const start = [...pathOf(command), '--token-file', 'a', ...mandatoryOptions(command)];
           const values = names.map((each) => (each === name ? text : 'a'));
           const { isRefused, stderr } = run([...start, ...values]);
-          const isQuestion = ['-V', '--version', '-h', '--help'].includes(text);
+          const isQuestion = names.length === 1 && ['-V', '--version', '-h', '--help'].includes(text);
           if (isRefused === isQuestion || !stderr.includes(' -- ')) {
             unexplained.push([command.name(), ...values].join(' '));
           }
@@ -235,7 +239,11 @@ describe('every command', () => {
     const help = run(['get', '--url', 'node:4455', '--help']);
     expect(help).to.include({ isRefused: false, received: undefined });
     expect(help.stdout).to.include('Usage: shiplog get');
-    expect(run(['set', 'a', '-V'])).to.include({ isRefused: false, received: undefined, stdout: '0.0.0\n' });
+    expect(run(['set', '--url', 'node:4455', '-V'])).to.include({
+      isRefused: false,
+      received: undefined,
+      stdout: '0.0.0\n',
+    });
   });
 });
 

@@ -4,12 +4,13 @@
  *   slip                                             reaction
  *   an option takes the next flag for its value      error
  *   a key or value is taken for a flag               error that names `--`
- *   -h or -V stands where a key or value is due      warning that names `--`
+ *   -h or -V stands beside a key, as in `set KEY -h` error that names `--`
+ *   an option with one value is given two            error
+ *   -h or -V stands where the only key is due        warning that names `--`
  *   an empty option, or an empty optional argument   warning
- *   an option with one value is repeated             warning
  *   a star in a prefix or in the key of an option    warning
  *
- * The last four only warn, because the caller may mean them.
+ * The last three only warn, because the caller may mean them.
  */
 import { Command, type ErrorOptions, type Option, type ParseOptionsResult } from 'commander';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -39,7 +40,7 @@ export class GuardedCommand extends Command {
     this.#words = beforeDoubleDash(words);
     const valuesByOption = this.#optionValues();
     const parsed = super.parseOptions(words);
-    for (const [option, values] of valuesByOption) this.#warnOfOption(option, values);
+    for (const [option, values] of valuesByOption) this.#checkValues(option, values);
     const isForSubcommand = this.commands.some((command) => command.name() === parsed.operands[0]);
     if (!isForSubcommand) this.#handleVersionAndHelp(parsed);
     return parsed;
@@ -69,8 +70,9 @@ export class GuardedCommand extends Command {
     const words = [...this.#words];
     for (let word = words.shift(); word !== undefined; word = words.shift()) {
       const flag = flagIn(word);
-      const option = this.options.find(({ long, required }) => required && long === flag);
+      const option = this.options.find((each) => !each.isBoolean() && !each.negate && each.long === flag);
       if (option === undefined) continue;
+      if (option.optional && word === flag && words[0]?.startsWith('-') !== false) continue;
       const value = word === flag ? words.shift() : word.slice(`${flag}=`.length);
       if (value === undefined) break;
       if (word === flag && this.#isFlag(value)) {
@@ -90,11 +92,11 @@ export class GuardedCommand extends Command {
     return [...flags, '--help', '--version'].includes(flagIn(word));
   }
 
-  #warnOfOption(option: Option, values: readonly string[]): void {
+  #checkValues(option: Option, values: readonly string[]): void {
     const kept: unknown = this.getOptionValue(option.attributeName());
     const isList = Array.isArray(kept) || (values.length > 1 && kept === values.join(','));
     if (!isList && new Set(values).size > 1) {
-      this.terminal.warn(`${option.long} is given more than once: only its last value counts`);
+      this.error(`error: ${option.long} is given more than once, but takes one value`);
     }
     if (values.includes('')) this.#warnOfEmpty(option.long!);
     // Only a token has a list of prefixes, and the commands for tokens have their own warning.
@@ -120,16 +122,16 @@ export class GuardedCommand extends Command {
     this.terminal.warn(`the * in ${JSON.stringify(text)} is no wildcard: it stands only for a star in a key`);
   }
 
-  /** Prints the version if asked. Warns of `-V` or `-h` in the place of a key or value, as in `set KEY -h`. */
+  /** Prints the version if asked. Refuses `-V` or `-h` in the place of a key or value, as in `set KEY -h`. */
   #handleVersionAndHelp({ operands, unknown }: ParseOptionsResult): void {
     const others = beforeDoubleDash(unknown);
     const question = others.find((word) => [...VERSION_FLAGS, ...HELP_FLAGS].includes(word));
     if (question === undefined) return;
     const missing = this.registeredArguments[operands.length + others.length - 1];
     if (this.#takesText && missing?.required === true && this.#words.length > 1) {
-      this.terminal.warn(
-        `${question} is taken as a flag, not as the ${missing.name()}. ${this.#adviceOnDashes}`,
-      );
+      const finding = `${question} is taken as a flag, not as the ${missing.name()}. ${this.#adviceOnDashes}`;
+      if (operands.length + others.length > 1) this.error(`error: ${finding}`);
+      this.terminal.warn(finding);
     }
     if (others.some((word) => VERSION_FLAGS.includes(word))) rootOf(this).parseOptions(['--version']);
   }

@@ -94,9 +94,7 @@ After --delete, the command prints the \`shiplog undo\` command that restores th
         keys.error(`error: --${alone} can't be combined with --count or --delete`);
       }
       if (options.count === true && options.delete === true) {
-        // With `--yes`, the deletion goes ahead, because scripts may rely on this combination.
-        if (options.yes !== true) keys.error('error: use either --count or --delete');
-        terminal.warn('--count is ignored: --delete --yes deletes the keys');
+        keys.error('error: use either --count or --delete');
       }
       // The primary executes a deletion. A replica's lag only affects the count in the question.
       const isReading = options.delete !== true || (options.yes !== true && canAsk(context));

@@ -46,18 +46,11 @@ describe('shiplog keys', () => {
   });
 
   describe('--count with --delete', () => {
-    it('is refused, and sends no request', async () => {
-      const { code, stderr } = await keys('--count', '--delete');
+    it('is refused even with --yes, and sends no request', async () => {
+      const { code, stderr } = await keys('--count', '--delete', '--yes');
       expect(code).to.equal(2);
       expect(stderr).to.include('use either --count or --delete');
       expect(node.requests).to.deep.equal([]);
-    });
-
-    it('deletes in a script that passes --yes, with a warning', async () => {
-      const { code, stdout, stderr } = await keys('--count', '--delete', '--yes', '--json');
-      expect(code).to.equal(0);
-      expect(JSON.parse(stdout)).to.deep.equal({ deleted: 3 });
-      expect(stderr).to.include('--count is ignored');
     });
   });
 });
