@@ -164,9 +164,9 @@ the key in between.
 --sort checks and sorts the whole input first, in a temporary file of about its size. The lines of one key
 keep their order. --skip still counts lines of the input, so an interrupted sorted import starts over.
 
-Keys from Redis keep their bytes and TTLs. The import changes nothing in Redis, and lists what it skipped.
-rediss:// uses TLS. Other users of this machine can see a password in the URL, so put the password in
-REDISCLI_AUTH instead.
+Keys from Redis keep their bytes and TTLs. The import changes nothing in Redis, lists what it skipped, and
+then exits with 5. rediss:// uses TLS. Other users of this machine can see a password in the URL, so put the
+password in REDISCLI_AUTH instead.
 
 To move with a short pause, use --follow. When the copy has caught up, stop the writers of Redis, and press
 Ctrl-C. The command copies the rest, and exits with 5 if Redis was still being written to, or a key is missing.

@@ -16,6 +16,7 @@ const SHOWN_KEY_BYTES_MAX = 80;
 
 export function addKeyNotice(notices: ImportNotices, notice: KeyNotice): void {
   const { name, text, hints = [], isLeftOut, isLoss } = notice;
+  if (isLoss === true) notices.hasLoss = true;
   if (isLeftOut === true) notices.addLeftOut(text, shownKey(name));
   // An incomplete key looks like any other in the cluster, so each one is named.
   else notices.add(text, shownKey(name), isLoss === true ? Infinity : undefined);

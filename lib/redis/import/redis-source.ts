@@ -78,7 +78,10 @@ export class RedisSource {
     this.#keyCount = await this.#countKeys(servers);
     await this.#noteOtherDatabases(servers);
     const unservedCount = countUnservedSlots(slots);
-    if (unservedCount > 0) notices.add('not read, no shard serves them', counted(unservedCount, 'slot'));
+    if (unservedCount > 0) {
+      notices.hasLoss = true;
+      notices.add('not read, no shard serves them', counted(unservedCount, 'slot'));
+    }
     for (const server of servers) {
       const connection = await this.#open(server);
       yield* this.#scan(connection, server);

@@ -35,6 +35,7 @@ export async function noteSettings(
   }
   const hashCount = collections === undefined ? 0 : countFieldDeadlines(textOf(keyspace), address);
   if (hashCount > 0) {
+    notices.hasLoss = true;
     notices.add(FIELD_DEADLINES, `${nameOf(server)} has them in ${counted(hashCount, 'key')}`);
   }
 }

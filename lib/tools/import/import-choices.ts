@@ -42,6 +42,8 @@ const EXAMPLES_MAX = 5;
 
 /** Collects what an import has changed or assumed, for a summary at its end. */
 export class ImportNotices {
+  /** True if the import lacks data of its source, although no flag has asked for that. */
+  hasLoss = false;
   readonly #notices = new Map<string, { count: number; readonly examples: string[] }>();
   readonly #hints = new Set<string>();
   #leftOutCount = 0;

@@ -104,7 +104,7 @@ describe('shiplog import redis://…', () => {
       .exec();
     const before = (await node.status()).positions.visible;
     const { code, stderr } = await runImport([redis.url]);
-    expect(code, stderr).to.equal(0);
+    expect(code, stderr).to.equal(5);
     const after = (await node.status()).positions.visible;
     expect(stderr.trimEnd().split('\n')).to.have.members([
       'left out, type hash: "user:1"',
@@ -116,7 +116,7 @@ describe('shiplog import redis://…', () => {
       'made permanent, deadline after the year 9999: "far"',
       'other databases were not read; to import one, end the URL with its number: /2 (1 key)',
       'To copy hashes, sets, sorted sets, lists and streams for the Redis gateway, add --collections.',
-      `✓ 2 keys are in the cluster, at ${after}; 6 left out`,
+      `shiplog: the copy lacks data that Redis has: 2 keys are in the cluster, at ${after}; 6 left out`,
       `To take it back: shiplog undo --all --to ${before} --until ${after} --url ${node.url}`,
     ]);
     expect(await storedKeys()).to.deep.equal(['far', 'kept']);
@@ -164,7 +164,7 @@ describe('shiplog import redis://…', () => {
     await redis.client.mset('shop:1', '1', 'other', '2');
     await redis.client.acl('SETUSER', 'reader', 'on', '>s3cr/et', '~shop:*', '+@read');
     const { code, stderr } = await runImport([redis.url.replace('//', '//reader:s3cr%2Fet@')]);
-    expect(code, stderr).to.equal(0);
+    expect(code, stderr).to.equal(5);
     expect(stderr).to.include('left out, no permission in Redis: "other"');
     expect(await storedKeys()).to.deep.equal(['shop:1']);
   });
@@ -384,7 +384,7 @@ describe('shiplog import redis://…', () => {
       await redis.client.sadd('long', members(20_000, 200));
       await redis.client.config('RESETSTAT');
       const { code, stderr } = await runImport([redis.url, '--collections', '--collection-size', '1MiB']);
-      expect(code).to.equal(0);
+      expect(code).to.equal(5);
       expect(stderr)
         .to.include('hash larger than 1.0 MiB: "wide"')
         .and.include('set larger than 1.0 MiB: "long"');
@@ -426,7 +426,7 @@ describe('shiplog import redis://…', () => {
           redis.url.replace('//', '//narrow:word@'),
           '--collections',
         ]);
-        expect(code, stderr).to.equal(0);
+        expect(code, stderr).to.equal(5);
         expect(stderr).to.match(/left out, no permission in Redis: .*"events"/);
         expect(await storedKeys()).to.deep.equal(keys);
       });
