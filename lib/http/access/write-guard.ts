@@ -5,12 +5,15 @@
  * - Its Origin or Sec-Fetch-Site header shows that it comes from another origin.
  * - Its Host header is not a name of this node. This catches DNS rebinding, where an attacker points their
  *   own domain at this node's address.
+ *
+ * After such a rebinding, the page can also read the responses. So a node without tokens checks the Host of reads too.
  */
-import type { IncomingHttpHeaders } from 'node:http';
-import { isIPv6 } from 'node:net';
+import type { IncomingMessage } from 'node:http';
+import { isIP, isIPv6 } from 'node:net';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { parseHostName } from '../request/host-name.ts';
+import { Grant } from './grant.ts';
 
 export class WriteGuard {
   readonly #allowed: ReadonlySet<string>;
@@ -28,7 +31,18 @@ export class WriteGuard {
    * @param authority see `RequestTarget.authority`.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
-  check(headers: IncomingHttpHeaders, authority: string | undefined): void {
+  check(
+    { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
+    authority: string | undefined,
+    grant: Grant,
+  ): void {
+    if (isRead(method)) {
+      if (grant !== Grant.ANONYMOUS) return;
+      // A browser always sends a Host, and only a name can be rebound. Monitors call a node by any of its addresses.
+      const host = authority ?? headers.host;
+      if (host && !isAddress(host)) this.#checkHost(host);
+      return;
+    }
     if (authority !== undefined) this.#checkHost(authority);
     if (headers.host !== undefined || authority === undefined) this.#checkHost(headers.host ?? '');
     const { origin } = headers;
@@ -61,6 +75,14 @@ export class WriteGuard {
         'others have to be listed in allowedHosts',
     );
   }
+}
+
+export function isRead(method: string | undefined): boolean {
+  return method === 'GET' || method === 'HEAD';
+}
+
+function isAddress(host: string): boolean {
+  return isIP(parseHostName(host)?.name.replaceAll(/[[\]]/g, '') ?? '') !== 0;
 }
 
 function isLoopback(name: string): boolean {

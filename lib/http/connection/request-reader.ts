@@ -253,7 +253,7 @@ interface CachedHead {
   readonly fields: Fields;
 }
 
-const IDEMPOTENCY_KEY = /(\r\nidempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
+const IDEMPOTENCY_KEY = /(\r\n(?:x-)?idempotency-key:[ \t]*)[\x21-\x7e]{1,255}(?=\r\n)/i;
 
 /** Returns where the body starts, or -1 if the head differs from the cached one after `keyEnd`. */
 function endOfHead(
@@ -290,7 +290,7 @@ const FRAMING: ReadonlySet<string> = new Set([
   'http2-settings',
 ]);
 /** These headers may be repeated, because no data call reads them. */
-const REPEATED = /^(?:x-.*|cookie|via|forwarded)$/;
+const REPEATED = /^(?:x-(?!idempotency-key$).*|cookie|via|forwarded)$/;
 
 /** Parses the header lines in `bytes`, which end with the empty line. */
 function parseFields(bytes: Buffer, takesBody: boolean): Fields | ForeignReason {

@@ -11,7 +11,6 @@ import type { BodyBounds } from '../request/body-bounds.ts';
 import type { Client } from '../access/client.ts';
 import { decodeKey } from '../request/key.ts';
 import type { Route } from '../route.ts';
-import type { RequestWarnings } from '../traffic/request-warnings.ts';
 import type { RequestHead } from './request-head.ts';
 
 /** The connection on which a data request arrived, and on which its response leaves. */
@@ -69,7 +68,6 @@ export interface CallContext {
   readonly clock: PacedClock;
   /** The memory budget for large responses that clients have not read yet. */
   readonly largeAnswers: BodyBudget;
-  readonly warnings: RequestWarnings;
   /** Counts one use of a key, for the list of the busiest. */
   noteKey(request: DataRequest, key: string | ByteRange): void;
   /** Returns a promise only if the rows of these keys have to come from the disk. */

@@ -13,7 +13,7 @@ import type { WriteGuard } from '../access/write-guard.ts';
 import { writeConditionOf } from '../request/conditions.ts';
 import { type Counting, countingOf } from '../request/counting.ts';
 import { forwardedHeadersOf, FORWARDED_HEADER } from '../request/forwarded-headers.ts';
-import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
+import { IDEMPOTENCY_ALIAS, IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import { type ValueFormat, negotiateFormat } from '../request/media-type.ts';
 import { type DataParameters, WRITE_PARAMETERS, parametersOf } from '../request/parameters.ts';
 import { Query } from '../request/query.ts';
@@ -67,7 +67,7 @@ export class RequestHead {
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
     this.isForwarded = headers[FORWARDED_HEADER] !== undefined;
     this.isLast = headers.connection?.toLowerCase() === 'close';
-    this.idempotencyKey = headers[IDEMPOTENCY_HEADER] as string | undefined;
+    this.idempotencyKey = (headers[IDEMPOTENCY_HEADER] ?? headers[IDEMPOTENCY_ALIAS]) as string | undefined;
   }
 
   /** @throws ShiplogError `token-required` or `scope-required` unless the token allows the route. */
@@ -80,13 +80,11 @@ export class RequestHead {
   }
 
   /**
-   * Do not use this if the request line has a full URL, whose host it would not check.
+   * Call `checkAccess` first. Do not use this if the request line has a full URL, whose host it would not check.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   checkOrigin(guard: WriteGuard): void {
-    if (guard !== this.#allowedBy && this.method !== 'GET' && this.method !== 'HEAD') {
-      guard.check(this.headers, undefined);
-    }
+    if (guard !== this.#allowedBy) guard.check(this, undefined, this.#grant!);
     this.#allowedBy = guard;
   }
 

@@ -5,7 +5,7 @@ import type { PlainSet } from '../../services/write-api.ts';
 import { keyInPath } from '../access/prefix-rules.ts';
 import { WRITE_PARAMETERS } from '../request/parameters.ts';
 import type { RequestHead } from './request-head.ts';
-import { storedFormWarning } from '../request/stray-input.ts';
+import { checkStoredForm } from '../request/stray-input.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
 import type { CallContext, DataCall, DataRequest } from './data-request.ts';
 import { ONE_KEY_HEADERS, admitWrite, contentOf, singleWrite } from './one-key.ts';
@@ -37,7 +37,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, key } = call.request;
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
-  if (head.bodyKind === 'form') call.warning = storedFormWarning(SET, body!);
+  if (head.bodyKind === 'form') checkStoredForm(SET, body!);
   // A plain set goes to the log as bytes, without decoding its key and value.
   if (expiry !== 'keep' && isPlainSet(head)) {
     const ttlMs = expiry?.ttlMs;

@@ -11,14 +11,7 @@ import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
-import {
-  type DataAnswer,
-  WARNING_HEADER,
-  putAnswer,
-  withHeader,
-  withReplay,
-  writtenAnswer,
-} from '../answer/data-answer.ts';
+import { type DataAnswer, putAnswer, withReplay, writtenAnswer } from '../answer/data-answer.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import { type RequestContent, idempotentRequestOf } from '../request/idempotency-key.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
@@ -47,8 +40,6 @@ const IGNORE_OUTCOME: ForwardListener = { onPut: () => {}, onAnswer: () => {}, o
 
 export class WriteCall implements PlainSetListener, ForwardListener {
   readonly request: DataRequest;
-  /** The parser sets this if the write may not do what the client expects. */
-  warning: string | undefined;
   /**
    * The parser sets this for a long poll. It returns the body of a request that cancels the poll. A forwarding replica
    * sends that request if its client disconnects, because the primary can't see the client's connection.
@@ -153,10 +144,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
 
   respond(answer: DataAnswer): void {
     this.#stopWatchingClient?.();
-    const { request, warning } = this;
-    if (warning === undefined || answer.status !== 200) return this.#calls.respond(request, answer);
-    this.#calls.warnings.log(request.call.path, warning, request.grant.name, request.requester.address);
-    this.#calls.respond(request, withHeader(answer, WARNING_HEADER, warning));
+    this.#calls.respond(this.request, answer);
   }
 
   onFailed(error: unknown): void {

@@ -12,6 +12,8 @@ import { QUOTED_KEY, requestIdsOf } from './request-ids.ts';
 import { type HashedPart, sha256Of } from './sha256-of-parts.ts';
 
 export const IDEMPOTENCY_HEADER = 'idempotency-key';
+/** Many HTTP libraries use this name. It counts if the request has no `Idempotency-Key`. */
+export const IDEMPOTENCY_ALIAS = 'x-idempotency-key';
 export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 const BARE_KEY = /^[\x21-\x7e]{1,255}$/;
 /** The length of the fingerprint, in hex digits. */

@@ -5,10 +5,12 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
+import { ShiplogError } from '../../base/errors.ts';
 import { isOff } from '../../base/is-off.ts';
 import { KIB } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { type Field, LIKE_JSON, fieldsIn, outerFieldsIn } from './body-fields.ts';
+import { IDEMPOTENCY_ALIAS, IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { quoted } from './query.ts';
 
 export interface RouteParameters {
@@ -72,13 +74,19 @@ const SYNONYMS = new Map([
   ['minposition', 'min'],
   ['ifabsent', 'ifnonematch'],
 ]);
+/** A change must not ignore these, even if its route does not have them. */
+const RESTRAINTS = new Map([
+  [DRY_RUN, 'dry run'],
+  ['ifmatch', 'condition'],
+  ['ifnonematch', 'condition'],
+]);
 const isOn = (value: string): boolean => !isOff(value);
 const isGiven = (value: string): boolean => value !== '';
 const isLifetime = (value: string): boolean => isOn(value) && !['', 'never', '-1'].includes(value);
 /** Has the stem of each parameter that decides what changes, and tells which of its values ask for something. */
 const DECISIVE = new Map<string, (value: string) => boolean>([
   ...[DRY_RUN, 'count', 'ifnonematch'].map((stem) => [stem, isOn] as const),
-  ...['ifmatch', 'ifabsentsince', 'max', 'expectkind'].map((stem) => [stem, isGiven] as const),
+  ...['ifmatch', 'ifabsentsince', 'max', 'expectkind', 'ack'].map((stem) => [stem, isGiven] as const),
   ...['prefix', 'from', 'before', 'after', 'limit', 'key', 'to', 'until'].map(
     (stem) => [stem, isGiven] as const,
   ),
@@ -90,7 +98,7 @@ const DECISIVE = new Map<string, (value: string) => boolean>([
 /** HTTP libraries and proxies send these headers for their own purposes, so they prove no mistake. */
 const FOREIGN_HEADER = /^(?:from|x-(?:from|to|key|prefix))$/;
 /** A client may expect these headers to affect any write. */
-const NOTABLE_HEADER = /^(?:if-(?:match|none-match|unmodified-since)|shiplog-(?:turn|expires|position))$/;
+const NOTABLE_HEADER = /^(?:if-unmodified-since|shiplog-(?:turn|expires|position))$/;
 
 const parametersByStem = new WeakMap<RouteParameters, ReadonlyMap<string, Parameter>>();
 
@@ -103,7 +111,7 @@ export function strayInputIn(route: RouteParameters, input: RequestInput): Stray
   for (const [place, [name, value]] of unreadFieldsIn(route, input)) {
     const stem = stemOf(name);
     const meant = parametersOf(route).get(stem);
-    const isLacking = stem === DRY_RUN ? !isRead : place === 'body' && lacks.includes(stem);
+    const isLacking = RESTRAINTS.has(stem) ? !isRead : place === 'body' && lacks.includes(stem);
     const isParameter = meant !== undefined || isLacking;
     const isForeign = place === 'header' && FOREIGN_HEADER.test(name);
     if (isParameter && !isForeign && defiesWish(route, input, stem, value)) {
@@ -131,22 +139,28 @@ function defiesWish(route: RouteParameters, input: RequestInput, stem: string, v
 }
 
 /**
- * Returns a warning if `/set` stores a form that seems to hold the value or a parameter as a field. That is no
- * error, because the text may really be the value.
+ * Keeps `/set` from storing a whole form that has the value or a parameter as a field.
+ * @throws ShiplogError `bad-form`.
  */
-export function storedFormWarning(
-  route: RouteParameters,
-  { bytes, start, end }: ByteRange,
-): string | undefined {
+export function checkStoredForm(route: RouteParameters, { bytes, start, end }: ByteRange): void {
   const text = bytes.toString('latin1', start, Math.min(end, start + SEARCHED_BYTES));
-  if (text.startsWith('value=')) return undefined;
-  // Many values are JSON. Only one with both a value and a TTL looks like a request.
-  const isSuspect = LIKE_JSON.test(text)
-    ? text.includes('"value"') && text.includes('"ttl"')
-    : text.includes('=') && fieldsIn(text).some(([name]) => isMeantFor(route, stemOf(name)));
-  return isSuspect
-    ? 'the whole form is stored as the value; send value= as its only field, and parameters such as ttl in the query'
-    : undefined;
+  if (text.startsWith('value=') || !isLikeRequest(route, text)) return;
+  throw new ShiplogError(
+    'bad-form',
+    'the body has a field such as value or ttl, but would be stored whole; nothing was changed: send value= as ' +
+      'its only field, and parameters in the query, as in ?ttl=30s; -H "Content-Type: text/plain" stores a body as it is',
+  );
+}
+
+function isLikeRequest(route: RouteParameters, text: string): boolean {
+  const isMeant = ([name]: Field): boolean => isMeantFor(route, stemOf(name));
+  if (!LIKE_JSON.test(text)) return text.includes('=') && fieldsIn(text).some(isMeant);
+  // Many values are JSON. A request has a value, a TTL, and no field of the caller's own. The root has no name.
+  return (
+    text.includes('"value"') &&
+    text.includes('"ttl"') &&
+    outerFieldsIn(text).every((field) => field[0] === '' || isMeant(field))
+  );
 }
 
 function isMeantFor(route: RouteParameters, stem: string): boolean {
@@ -163,6 +177,7 @@ function* unreadFieldsIn(
   }
   for (const name in selectors === undefined ? headers : {}) {
     if (USUAL_HEADERS.has(name) || ownHeaders.some((own) => own.toLowerCase() === name)) continue;
+    if (name === IDEMPOTENCY_ALIAS && headers[IDEMPOTENCY_HEADER] === undefined) continue;
     yield ['header', [name, String(headers[name])]];
   }
   if (parsesBody(input!)) return;
@@ -215,7 +230,7 @@ function givenValue(parameter: Parameter | undefined, { search, headers, body = 
 }
 
 function adviceFor(stem: string, meant: Parameter | undefined): string {
-  if (meant === undefined) return `but this route has no ${stem === DRY_RUN ? 'dry run' : stem}`;
+  if (meant === undefined) return `but this route has no ${RESTRAINTS.get(stem) ?? stem}`;
   const { place, name } = meant;
   if (place === 'header') return `expected the header ${name}`;
   return `expected ${name} in the ${place === 'query' ? 'query' : 'JSON body'}`;

@@ -1,7 +1,48 @@
-/** Pages of other sites must not be able to change data, whatever a browser sends for them. */
+/** Pages of other sites must not be able to change or read data, whatever a browser sends for them. */
 import { expect } from 'chai';
 
 import { TestServer, rawProblemOf } from '../test-server.ts';
+
+for (const isFast of [true, false]) {
+  describe(`reads that a web page might have sent, ${isFast ? 'on the fast path' : 'behind Koa'}`, () => {
+    let server: TestServer;
+    beforeEach(async () => {
+      server = await TestServer.start({ isFast, app: { allowedHosts: ['kv.example'] } });
+      await server.memory.put('k', 'v');
+    });
+    afterEach(() => server.stop());
+
+    const read = (target: string, host: string, more = ''): ReturnType<TestServer['raw']> =>
+      server.raw(`GET ${target} HTTP/1.1\r\nHost: ${host}\r\n${more}\r\n`);
+
+    it('are refused under a foreign name, on every route that shows something', async () => {
+      const routes = '/get/k /keys /export /history/k /watch /snapshot /wal /usage /traffic /status /metrics';
+      for (const target of routes.split(' ')) {
+        rawProblemOf(await read(target, 'pages.example'), 403, 'foreign-host');
+      }
+      rawProblemOf(await read('/get/k', '10.0.0.7.example'), 403, 'foreign-host');
+      rawProblemOf(await read('http://pages.example/get/k', 'localhost'), 403, 'foreign-host');
+    });
+
+    it("are served under the node's names, under an address, and without a Host", async () => {
+      for (const host of ['localhost:1', 'kv.example', '10.0.0.7:4455', '[fd00::7]']) {
+        expect((await read('/get/k', host, 'Origin: http://pages.example\r\n'))!.body, host).to.equal('v');
+      }
+      expect((await server.raw('GET /get/k HTTP/1.0\r\n\r\n'))!.body).to.equal('v');
+    });
+
+    it('are served under any name if they are health checks, or bear a token', async () => {
+      for (const target of ['/livez', '/healthz', '/readyz', '/primary']) {
+        expect((await read(target, 'pages.example'))!.status, target).to.equal(200);
+      }
+      const secret = 't'.repeat(40);
+      server.useTokens([{ secret, scope: 'client-read' }]);
+      expect((await read('/get/k', 'pages.example', `Authorization: Bearer ${secret}\r\n`))!.body).to.equal(
+        'v',
+      );
+    });
+  });
+}
 
 describe('writes that a web page might have sent', () => {
   let server: TestServer;
@@ -63,14 +104,6 @@ describe('writes that a web page might have sent', () => {
       }
     });
   }
-
-  it('are told apart from reads, which any host may name', async () => {
-    expect(
-      (await server.raw(
-        'GET /get/none HTTP/1.1\r\nHost: evil.example\r\nOrigin: http://evil.example\r\n\r\n',
-      ))!.status,
-    ).to.equal(404);
-  });
 
   for (const [host, origin] of [
     ['localhost:4455', 'http://localhost:4455'],

@@ -43,7 +43,7 @@ describe('RequestReader', () => {
       accept: 'application/json',
       'x-any': '\xe9',
     });
-    expect(framed(`HEAD /get/a/b!"$ HTTP/1.1\r\nhOsT:x\r\n\r\nrest`).head.method).to.equal('HEAD');
+    expect(framed(`HEAD /get/a/b!"$ HTTP/1.1\r\nhOsT:localhost\r\n\r\nrest`).head.method).to.equal('HEAD');
   });
 
   it('frames writes, and says where their bodies are', () => {

@@ -52,6 +52,25 @@ describe('an idempotency key', () => {
     expect(server.memory.get('n')).to.equal('2');
   });
 
+  for (const isFast of [true, false]) {
+    it(`may come as X-Idempotency-Key, ${isFast ? 'on the fast path' : 'behind Koa'}`, async () => {
+      await server.stop();
+      server = await TestServer.start({ isFast });
+      const incr = (key: string): Promise<Response> =>
+        server.post('/incr/n', '', { 'x-idempotency-key': key });
+      const counts = [];
+      for (const key of ['a', 'b', 'a']) counts.push(await (await incr(key)).text());
+      expect(counts).to.deep.equal(['1', '2', '1']);
+      expect(await send('POST', '/incr/n', 'b', { 'x-idempotency-key': 'c' })).to.equal('200 again 2');
+
+      server.stubs.route({ kind: 'forward', primaryUrl: 'http://primary.example' });
+      server.stubs.forwardAnswer(async () => ({ status: 200, headers: {}, body: Buffer.from('3') }));
+      expect((await incr('d')).headers.get('shiplog-warning')).to.equal(null);
+      expect(server.stubs.forwarded[0]!.write.headers['idempotency-key']).to.equal('d');
+      server.stubs.route({ kind: 'local' });
+    });
+  }
+
   it('is of one method, key, value, condition and amount', async () => {
     await server.stop();
     server = await TestServer.start({ node: { replicaCount: 1 } });

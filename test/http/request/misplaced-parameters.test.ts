@@ -102,7 +102,7 @@ const EXEMPT = /^GET | \/(mget|redis|borrow|gateways|peer\/)$/;
 /** Other software sends these headers for its own purposes, so they cause a warning and no refusal. */
 const FOREIGN_HEADER = /^(from|x-(from|to|key|prefix))$/i;
 /** Without one of these, a route would change data against the caller's wish. */
-const DECISIVE = /^(dry-?run|if.*|max|expectKind|ttl|window|by|skip|prefix|from|before|key|to|until)$/i;
+const DECISIVE = /^(dry-?run|if.*|max|expectKind|ttl|window|by|skip|ack|prefix|from|before|key|to|until)$/i;
 const FORM = { 'Content-Type': 'application/x-www-form-urlencoded' };
 
 function spellingsOf(name: string): ReadonlySet<string> {
@@ -132,7 +132,7 @@ function* mistakesOf(routeName: string, route: Route): Generator<Mistake> {
       for (const header of name === parameter
         ? [name, `X-${name}`, name.replace(/^(Shiplog-)?/, 'X-Shiplog-')]
         : [name]) {
-        if (!headerNames.includes(header.toLowerCase())) {
+        if (![...headerNames, 'x-idempotency-key'].includes(header.toLowerCase())) {
           yield {
             ...valid,
             headers: { [header]: value },
@@ -288,6 +288,13 @@ describe('a parameter in the wrong place or spelling', () => {
     });
   });
 
+  it('is refused if it is a condition that the route lacks, or an ack level', async () => {
+    for (const headers of [{ 'If-Match': '"1.c04d-1"' }, { 'If-None-Match': '*' }]) {
+      await expectRefusal('DELETE /keys', { query: { prefix: 'k/' }, headers });
+    }
+    await expectRefusal('POST /set/', { headers: { 'Shiplog-Ack': '2' }, body: 'text' });
+  });
+
   it('causes only a warning if it says what the request does anyway', async () => {
     await expectWarning('DELETE /keys', { query: { prefix: 'k/2' }, body: '{"prefix":"k/2","before":null}' });
     await expectWarning('POST /undo', { ...ROUTES['POST /undo']!.valid, body: '{"dryRun":false}' });
@@ -316,7 +323,10 @@ describe('a parameter in the wrong place or spelling', () => {
   });
 
   it('is named in the warning, with the right spelling', async () => {
-    const { headers } = await send('POST /set/', { headers: { 'X-Idempotency-Key': 'a' }, body: 'text' });
+    const { headers } = await send('POST /set/', {
+      headers: { 'Idempotency-Key': 'a', 'X-Idempotency-Key': 'b' },
+      body: 'text',
+    });
     expect(headers['shiplog-warning']).to.equal(
       'this route ignores the header x-idempotency-key, expected the header Idempotency-Key',
     );
@@ -379,42 +389,54 @@ describe('a parameter in the wrong place or spelling', () => {
     await expectWarning('POST /rejoin', { query: { reason: '%', Reason: 'secret' } });
     await expectWarning('POST /forget', { query: { node: 'a' }, body: '{"reason":"secret"}' });
     await expectWarning('DELETE /del/', { body: 'secret'.repeat(10_000) });
-    await expectWarning('DELETE /keys', { query: { prefix: 'k/' }, headers: { 'If-Match': '"secret"' } });
+    await expectWarning('DELETE /keys', { query: { prefix: 'k/' }, headers: { 'Shiplog-Turn': 'secret' } });
     expect(server.memory.get('k/2')).to.equal(undefined);
     expect(warnings).to.have.length(5);
     expect(warnings.join()).not.to.include('secret');
   });
 
-  for (const body of ['ttl=30s&value=ann', 'Value=ann', 'ttl=30s', '{"value":"ann","ttl":"30s"}']) {
-    it(`is stored as a part of the form ${body}, with a warning`, async () => {
+  for (const body of [
+    'ttl=30s&value=ann',
+    'Value=ann',
+    'ann&ttl=30s',
+    'ttl=30s',
+    '{"value":"ann","ttl":"30s"}',
+  ]) {
+    it(`is refused as a part of the form ${body}`, async () => {
       for (const headers of [FORM, { ...FORM, 'If-Match': '*' }, { ...FORM, Upgrade: 'none' }]) {
-        expect((await expectWarning('POST /set/', { headers, body })).body).to.equal('OK');
-        expect(server.memory.get('k/1')).to.equal(body);
+        rawProblemOf(await expectRefusal('POST /set/', { headers, body }), 400, 'bad-form');
       }
     });
   }
 
   it('is not suspected in other values', async () => {
     for (const request of [
-      ...['value=ttl%3D1', 'a=1&b=2', 'YQ==', 'ttl', '{"value":1}', '{"min":1}'].map((body) => ({
+      ...[
+        'value=ttl%3D1',
+        'a=1&b=2',
+        'YQ==',
+        'ttl',
+        '{"value":1}',
+        '{"min":1}',
+        '{"type":"A","value":"::1","ttl":300}',
+      ].map((body) => ({
         headers: FORM,
         body,
       })),
       { headers: { 'Content-Type': 'text/plain' }, body: 'ttl=30s&value=ann' },
     ]) {
-      expect((await send('POST /set/', request)).headers, request.body).not.to.have.property(
-        'shiplog-warning',
-      );
+      const { status, headers } = await send('POST /set/', request);
+      expect([status, headers['shiplog-warning']], request.body).to.deep.equal([200, undefined]);
     }
   });
 
   it('is logged once a minute, without the value', async () => {
     for (const pauseMs of [0, 59_999, 1]) {
       clock.advanceSync(pauseMs);
-      await expectWarning('POST /set/', { headers: FORM, body: 'ttl=30s&value=secret' });
+      await expectWarning('DELETE /keys', { query: { prefix: 'k/' }, body: 'value=secret' });
     }
     expect(warnings).to.have.length(2);
-    expect(warnings.join()).to.include('form').and.not.include('secret');
+    expect(warnings.join()).to.include('body').and.not.include('secret');
   });
 
   describe('on a replica', () => {
@@ -428,15 +450,15 @@ describe('a parameter in the wrong place or spelling', () => {
     it('is refused before the replica drops it from the forwarded write', async () => {
       const bulkRequests = spy(server.node.routing, 'forwardBulkRequest');
       await expectRefusal('POST /set/', { headers: { TTL: '30s' }, body: 'text' });
+      await expectRefusal('POST /set/', { headers: FORM, body: 'ttl=30s&value=ann' });
       await expectRefusal('DELETE /del/', { body: '{"ifMatch":"*"}' });
       await expectRefusal('DELETE /keys', { query: { prefix: 'k/' }, body: 'before=k/2' });
       expect([server.stubs.forwarded, bulkRequests.args]).to.deep.equal([[], []]);
     });
 
     it('gets its warning from the replica', async () => {
-      await expectWarning('POST /set/', { headers: FORM, body: 'ttl=30s&value=ann' });
       await expectWarning('DELETE /del/', { body: '{}' });
-      expect(server.stubs.forwarded).to.have.length(2);
+      expect(server.stubs.forwarded).to.have.length(1);
     });
   });
 });
