@@ -292,12 +292,12 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: { job: redis-gateway, instance: a, severity: warning }
-            exp_annotations: { summary: 'A collection has passed half of its limit. The log of the gateway a names it.' }
+            exp_annotations: { summary: 'A collection has passed half of its limit. The log of the gateway a names its folder.' }
       - alertname: ShiplogGatewayCollectionFull
         eval_time: 12m
         exp_alerts:
           - exp_labels: { job: redis-gateway, instance: a, severity: critical }
-            exp_annotations: { summary: 'A full collection refuses writes. The log of the gateway a names it.' }
+            exp_annotations: { summary: 'A full collection refuses writes. The log of the gateway a names its folder.' }
 
   - name: a stuck queue and a stuck group, beside slow ones and a cluster with a higher threshold
     interval: 1m

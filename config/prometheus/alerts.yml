@@ -230,10 +230,10 @@ groups:
         expr: increase(shiplog_gateway_large_collection_writes_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'A collection has passed half of its limit. The log of the gateway {{ $labels.instance }} names it.'
+          summary: 'A collection has passed half of its limit. The log of the gateway {{ $labels.instance }} names its folder.'
 
       - alert: ShiplogGatewayCollectionFull
         expr: increase(shiplog_gateway_refused_collection_writes_total[1h]) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'A full collection refuses writes. The log of the gateway {{ $labels.instance }} names it.'
+          summary: 'A full collection refuses writes. The log of the gateway {{ $labels.instance }} names its folder.'

@@ -92,7 +92,7 @@ describe('the traffic of a pair', () => {
     const slow = (await trafficOf(primary)).slowCalls[0]!;
     expect(slow).to.include({ call: 'set', key: 'late', token: 'shop', address: '127.0.0.1', status: 200 });
     expect(slow.phases.replicaMs).to.be.within(990, slow.durationMs);
-    await eventually(() => /a call was slow.*"key":"late".*"replicaMs"/.test(primary.stderr));
+    await eventually(() => /a call was slow.*"key":"#[\da-f]{8}".*"replicaMs"/.test(primary.stderr));
     expect(primary.stderr).not.to.include('private');
     expect(top('admin').stdout).to.include('\tprimary\tset late\tshop\t');
   });

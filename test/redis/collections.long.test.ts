@@ -55,7 +55,7 @@ describeOnBothPaths('collections in the gateway', (path) => {
   it('are refused whole beyond the limit, and logged and counted before', async () => {
     const half = 'x'.repeat(LIMIT_BYTES / 2);
     expect(await wire.call('hset', 'cart', 'first', half)).to.equal(':1');
-    await eventually(async () => gateway.server.output.includes("the hash 'cart' has passed half"));
+    await eventually(async () => /the hash '#[\da-f]{8}' has passed half/.test(gateway.server.output));
 
     const commands = [
       ['incr', 'count'],
@@ -68,6 +68,7 @@ describeOnBothPaths('collections in the gateway', (path) => {
     expect(await wire.call('info', 'shiplog'))
       .to.contain('large_collection_writes:1')
       .and.contain('refused_collection_writes:2');
+    expect(gateway.server.output).not.to.include('cart');
   });
 
   it('are not decoded beyond 16 MiB in one transaction', async () => {

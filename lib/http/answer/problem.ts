@@ -1,6 +1,7 @@
-import { DiskFullError, ShiplogError, messageOf, isPublicError } from '../../base/errors.ts';
+import { DiskFullError, ShiplogError, isPublicError } from '../../base/errors.ts';
 import { problemText } from '../../protocol/problem.ts';
 import { http } from '../../env/network/node-http.ts';
+import { loggedMessage } from '../../env/observe/logged-key.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 
 /** An error response. Its body is an RFC 9457 problem document on one line, followed by a newline. */
@@ -49,8 +50,8 @@ export function logIfInternal(
     logger.error('a request failed', {
       method,
       route,
-      error: messageOf(error),
-      ...(error instanceof Error && { stack: error.stack }),
+      error: loggedMessage(error),
+      ...(error instanceof Error && { stack: error.stack && loggedMessage(error.stack) }),
     });
   }
 }

@@ -1,6 +1,7 @@
 /** Logs slow calls, and keeps the latest. One stall makes thousands of calls slow, so the rate is bounded. */
 import { LIMITS } from '../../base/limits.ts';
 import type { SlowCall } from '../../protocol/traffic-document.ts';
+import { loggedKey } from '../../env/observe/logged-key.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
@@ -47,6 +48,12 @@ export class SlowCalls {
     const { address, phases, ...fields } = slow;
     const skipped = this.#skippedCount > 0 && { skippedBefore: this.#skippedCount };
     this.#skippedCount = 0;
-    this.#logger.info('a call was slow', { ...fields, client: address, ...phases, ...skipped });
+    this.#logger.info('a call was slow', {
+      ...fields,
+      key: fields.key && loggedKey(fields.key),
+      client: address,
+      ...phases,
+      ...skipped,
+    });
   }
 }

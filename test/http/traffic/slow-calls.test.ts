@@ -6,6 +6,17 @@ import { FakeClock } from '../../support/fake-clock.ts';
 const CALL = { call: 'set', key: 'k', token: null, address: null, status: 200, phases: { queueMs: 0 } };
 
 describe('SlowCalls', () => {
+  it("logs a key's folder and hash, and keeps the whole key for an admin", () => {
+    const keys: unknown[] = [];
+    const slow = new SlowCalls(new FakeClock(), {
+      ...SILENT_LOGGER,
+      info: (_, fields) => void keys.push(fields!['key']),
+    });
+    slow.log({ ...CALL, key: 'session/abc', durationMs: 300 });
+    expect(keys.join()).to.match(/^session\/#[\da-f]{8}$/);
+    expect(slow.latest[0]!.key).to.equal('session/abc');
+  });
+
   it('logs few of many, never skips a much slower one, and says how many it has skipped', async () => {
     const clock = new FakeClock();
     const lines: (LogFields | undefined)[] = [];

@@ -5,7 +5,8 @@
  * - The pushes that put undelivered elements back.
  * - Task notes (task-note.ts).
  */
-import { messageOf, refusalOf } from '../../../base/errors.ts';
+import { refusalOf } from '../../../base/errors.ts';
+import { loggedMessage } from '../../../env/observe/logged-key.ts';
 import { type ShiplogError, isShiplogError } from '../../../client/index.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
 import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply.ts';
@@ -118,7 +119,7 @@ export class FollowedCalls {
         return await this.start(transaction, database, role).replies;
       } catch (error) {
         if (isRefusal(error) || isUnknownOutcome(error)) throw error;
-        warn(`a worker can't note its task yet: ${messageOf(error)}`);
+        warn(`a worker can't note its task yet: ${loggedMessage(error)}`);
         await sleep(clock, RETRY_MS);
         if (!this.#hasGivenUp && clock.monotonicMs() < endMs) continue;
         this.#noteLoss(error);
@@ -141,7 +142,7 @@ export class FollowedCalls {
         return;
       } catch (error) {
         if (isUnknownOutcome(error)) return;
-        warn(`an element whose client has left can't go back yet: ${messageOf(error)}`);
+        warn(`an element whose client has left can't go back yet: ${loggedMessage(error)}`);
         await sleep(clock, RETRY_MS);
         if (this.#hasGivenUp) return this.#noteLoss('the gateway has stopped');
       }
@@ -150,7 +151,9 @@ export class FollowedCalls {
 
   #noteLoss(cause: unknown): void {
     this.#dependencies.stats.counts.lostElements += 1;
-    this.#dependencies.warn(`an element that a blocked command has taken may be lost: ${messageOf(cause)}`);
+    this.#dependencies.warn(
+      `an element that a blocked command has taken may be lost: ${loggedMessage(cause)}`,
+    );
   }
 }
 

@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net';
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { assert, messageOf } from '../../../base/errors.ts';
+import { loggedMessage } from '../../../env/observe/logged-key.ts';
 import { KIB, MIB } from '../../../base/limits.ts';
 import type { Timer } from '../../../env/time/clock.ts';
 import { Caller } from '../caller.ts';
@@ -167,7 +168,7 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     this.#silenceTimer = this.#dependencies.clock.setTimer(AFTER_REFUSAL_MS, () => {
       if (!readsInput(this.#phase)) return;
       this.#dependencies.warn(
-        `closed a connection that stayed silent after its EXEC was refused: ${refusal}`,
+        `closed a connection that stayed silent after its EXEC was refused: ${loggedMessage(refusal)}`,
       );
       this.end();
     });
@@ -397,7 +398,7 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     this.#send([{ error }]);
     this.#halves.length = 0;
     this.#apply('end');
-    this.#dependencies.warn(`closed a connection: ${error}`);
+    this.#dependencies.warn(`closed a connection: ${loggedMessage(error)}`);
   }
 
   #finish(): void {

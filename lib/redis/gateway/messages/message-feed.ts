@@ -2,7 +2,7 @@
  * Receives pub/sub messages and keyspace events through one watch, which all subscribers of the
  * gateway share. The watch starts with the first subscription, and stops a while after the last has ended.
  */
-import { messageOf } from '../../../base/errors.ts';
+import { loggedMessage } from '../../../env/observe/logged-key.ts';
 import { type Timer, deadlineAfter } from '../../../env/time/clock.ts';
 import { MessageWatch } from './message-watch.ts';
 import type { WatchClient } from '../../client/watch-client.ts';
@@ -112,7 +112,7 @@ export class MessageFeed {
     this.#stop();
     cluster.channels.forgetPosition();
     if (subscriptions.isEmpty) return;
-    warn(`closed the connections of all subscribers, which would miss messages: ${messageOf(error)}`);
+    warn(`closed the connections of all subscribers, which would miss messages: ${loggedMessage(error)}`);
     subscriptions.closeAll();
   }
 

@@ -12,6 +12,7 @@
 import { messageOf } from '../../../base/errors.ts';
 import { isShiplogError } from '../../../client/index.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
+import { loggedMessage } from '../../../env/observe/logged-key.ts';
 import type { GatewayLog } from '../observe/gateway-log.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import { ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
@@ -126,7 +127,9 @@ export class CircuitBreaker {
     const { code, message } = causeOf(error);
     if (this.isAvailable) {
       stats.counts.outages += 1;
-      log.warn(`an outage has begun: no node serves ${this.#subject}, so they fail at once: ${message}`);
+      log.warn(
+        `an outage has begun: no node serves ${this.#subject}, so they fail at once: ${loggedMessage(message)}`,
+      );
     }
     this.#outage = new Outage(bytesOfText(`ERR ${code}: no node serves ${this.#subject}: ${message}`));
   }

@@ -3,6 +3,7 @@
  * rows that were read are unchanged, and after a conflict the batch is retried.
  */
 import { isShiplogError, messageOf, refusalOf } from '../../../base/errors.ts';
+import { loggedMessage } from '../../../env/observe/logged-key.ts';
 import type { Logger } from '../../../env/observe/logger.ts';
 import type { Metrics } from '../../../env/observe/metrics.ts';
 import type { Clock } from '../../../env/time/clock.ts';
@@ -180,7 +181,7 @@ export class EvaluationBatch {
     if (error instanceof SplitAndRetry) return 'too-large';
     if (isShiplogError(error)) return 'refused';
     logger.warn('Redis commands have failed on the primary, so their gateway runs them', {
-      error: messageOf(error),
+      error: loggedMessage(error),
     });
     return 'failed';
   }
