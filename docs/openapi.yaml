@@ -505,7 +505,7 @@ paths:
         - $ref: '#/components/parameters/progress'
       requestBody:
         required: true
-        description: The lines of an export, or your own. The node also takes them as `application/x-ndjson`.
+        description: The lines of an export, or at least one of your own. The node also takes them as `application/x-ndjson`.
         content:
           # With the type application/x-ndjson, a generated client would send the body as one JSON document.
           application/octet-stream:
@@ -935,7 +935,7 @@ components:
     readProgress:
       name: progress
       in: query
-      description: With `false`, there is no line `progress`, and the node breaks the connection after `failed`.
+      description: With `false`, there is no line `progress`.
       schema: { type: boolean }
     bytes:
       name: bytes
@@ -1041,7 +1041,7 @@ components:
       description: Present if the answer may be old.
       schema: { $ref: '#/components/schemas/Doubt' }
     Warning:
-      description: Present if the node has ignored a part of the request, or has stored a whole form as the value.
+      description: Present if the node has ignored a part of the request.
       schema: { type: string }
     RetryAfter:
       description: The seconds after which a retry may succeed.
@@ -1062,7 +1062,6 @@ components:
     Redirect:
       description: |
         Send the same request to the primary. A replica redirects writes if its `replicaWrites` is `redirect`.
-        Otherwise it redirects only an empty import without `id` and `progress=false`.
       headers:
         Location:
           description: The URL of this call on the primary.
@@ -1382,7 +1381,7 @@ components:
         message: { type: string }
         outcome: { $ref: '#/components/schemas/WriteOutcome' }
     LineType:
-      description: A line of the type `failed` has `code` and `message`.
+      description: A line of the type `failed` has `code` and `message`. The node then breaks the connection.
       type: string
       enum: [progress, done, failed]
     FailureLine:
@@ -1872,7 +1871,7 @@ components:
         | 401 | `token-required` | The access token is missing or unknown. |
         | 403 | `scope-required`, `certificate-required` | The token or the client certificate does not allow the call. |
         | 403 | `prefix-required` | The call reaches beyond the token's `prefixes`. |
-        | 403 | `foreign-host`, `foreign-origin` | A write names another host, or comes from a page of another origin. |
+        | 403 | `foreign-host`, `foreign-origin` | The call names another host, or is a write from a page of another origin. |
         | 404 | `not-found`, `no-such-route` | There is no such key or import, or no such path. |
         | 405 | `method-not-allowed` | The path does not take this method. |
         | 406 | `binary-value` | The value of `key` is binary, and the request admits only text. |

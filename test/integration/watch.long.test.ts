@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { expect } from 'chai';
 import { shiplog, spawnShiplog } from '../cli/shiplog-process.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { readToBreak } from '../support/read-to-break.ts';
 
 describe('GET /watch', () => {
   let cluster: TestCluster;
@@ -173,7 +174,8 @@ describe('GET /watch', () => {
 
   it('says in its last line that the node stops', async () => {
     const response = await fetch(`${replica.url}/watch`);
+    const reading = readToBreak(response);
     expect(await replica.stop()).to.equal(0);
-    expect(linesIn(await response.text()).at(-1)).to.include({ status: 503 });
+    expect(linesIn(await reading).at(-1)).to.include({ status: 503 });
   });
 });

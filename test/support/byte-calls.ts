@@ -2,8 +2,9 @@
 import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
 import http from 'node:http';
-import { buffer } from 'node:stream/consumers';
+import { finished } from 'node:stream/promises';
 import { expect } from 'chai';
+import { endsWithFailure } from './read-to-break.ts';
 
 export type Line = Record<string, unknown>;
 
@@ -35,7 +36,11 @@ export class ByteCalls {
     });
     request.end(body);
     const [response] = (await once(request, 'response')) as [http.IncomingMessage];
-    return { status: response.statusCode!, headers: response.headers, body: await buffer(response) };
+    const chunks: Buffer[] = [];
+    await finished(response.on('data', (chunk: Buffer) => chunks.push(chunk))).catch((error: unknown) => {
+      if (!endsWithFailure(Buffer.concat(chunks).toString())) throw error;
+    });
+    return { status: response.statusCode!, headers: response.headers, body: Buffer.concat(chunks) };
   }
 
   /** Sends a request that must succeed. */

@@ -9,6 +9,7 @@ import { parsePosition } from '../../lib/protocol/position.ts';
 import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { LAUNCHER } from './program.ts';
 import { TestProcess } from './test-process.ts';
+import { endsWithFailure } from './read-to-break.ts';
 
 const READY_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
@@ -211,10 +212,9 @@ export class NodeProcess {
           response.on('data', (text: string) => {
             body += text;
           });
-          response.on('end', () =>
-            resolve({ status: response.statusCode!, headers: response.headers, body }),
-          );
-          response.on('error', reject);
+          const end = (): void => resolve({ status: response.statusCode!, headers: response.headers, body });
+          response.on('end', end);
+          response.on('error', (error) => (endsWithFailure(body) ? end() : reject(error)));
         },
       );
       request.on('error', reject);

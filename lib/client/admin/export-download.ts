@@ -71,6 +71,8 @@ export class ExportDownload {
     for await (const chunk of exchange.chunks()) {
       this.#note(chunk);
       yield chunk;
+      // The node breaks the connection after this line.
+      if (this.#lastFrame()?.type === 'failed') break;
     }
     this.footer = this.#readFooter();
     return this.footer;
@@ -110,12 +112,16 @@ export class ExportDownload {
     this.#beginning = Buffer.alloc(0);
   }
 
-  #readFooter(): ExportFooter {
-    const isWhole = this.#ending.at(-1) === NEWLINE;
+  #lastFrame(): Readonly<Record<string, unknown>> | undefined {
+    if (this.#ending.at(-1) !== NEWLINE) return undefined;
     const last = this.#ending.subarray(this.#ending.lastIndexOf(NEWLINE, -2) + 1, -1);
-    const frame = (isWhole ? parse(last) : undefined) as
+    return parse(last) as Readonly<Record<string, unknown>> | undefined;
+  }
+
+  #readFooter(): ExportFooter {
+    const frame:
       | { readonly type?: unknown; readonly count?: unknown; readonly message?: unknown }
-      | undefined;
+      | undefined = this.#lastFrame();
     if (frame?.type === 'failed') {
       throw new ShiplogError('export-incomplete', `the export broke off: ${String(frame.message)}`);
     }

@@ -9,6 +9,7 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { Query } from '../request/query.ts';
+import { breakOff } from './break-off.ts';
 import { POSITION_HEADER } from './data-answer.ts';
 import { ResponseWriter } from './response-writer.ts';
 import { type StampedRequest, noteDoubt, stepStamp } from './step-stamp.ts';
@@ -17,7 +18,7 @@ export const NDJSON_TYPE = 'application/x-ndjson';
 
 export const PROGRESS_PARAMETER = 'progress';
 
-/** Returns false if the client learns the outcome from HTTP itself, as `curl -f` does, and not from the lines. */
+/** Returns false if the client wants only the outcome, and so the status of any failure. */
 export function wantsProgress(query: Query): boolean {
   return query.flag(PROGRESS_PARAMETER, true);
 }
@@ -99,21 +100,10 @@ export class ProgressLines {
   }
 
   /**
-   * Ends the response with a `failed` line.
+   * Sends a `failed` line, and breaks the response off.
    * @throws the error with the fields of `progress` instead, if it can still get its own status.
    */
   async fail(error: ShiplogError, progress: Progress): Promise<void> {
-    await this.#writeFailure(error, progress);
-    this.#ctx.res.end();
-  }
-
-  /** Fails like `fail`, but leaves a begun response incomplete, as a broken link to the primary would. */
-  async breakOff(error: ShiplogError, progress: Progress): Promise<void> {
-    await this.#writeFailure(error, progress);
-    this.#ctx.res.destroy();
-  }
-
-  async #writeFailure(error: ShiplogError, progress: Progress): Promise<void> {
     this.#timer?.cancel();
     const { code, message, retryAfterS } = error;
     if (!this.hasBegun) {
@@ -125,6 +115,7 @@ export class ProgressLines {
     }
     await this.#writing;
     await this.#write({ type: 'failed', ...progress, code, message });
+    await breakOff(this.#ctx.res, this.#options.clock);
   }
 
   /**

@@ -172,7 +172,7 @@ export class BulkRelay {
   async #breakOff(error: ShiplogError, line: Progress): Promise<void> {
     if (this.#ctx.res.destroyed) throw new ClientGoneError();
     const fields = Object.entries(line).filter(([name]) => !NOT_IN_FAILURE.has(name));
-    await this.#progress.breakOff(error, { ...Object.fromEntries(fields), position: line.position });
+    await this.#progress.fail(error, { ...Object.fromEntries(fields), position: line.position });
   }
 }
 

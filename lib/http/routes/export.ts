@@ -2,15 +2,17 @@
  * `GET /export` sends a consistent snapshot of all keys and values, as JSON lines that `POST /import`
  * accepts. The format is in protocol/export-document.ts.
  */
-import { isDiskFull, messageOf, ShiplogError, publicErrorOf } from '../../base/errors.ts';
+import { isDiskFull, ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { loggedMessage } from '../../env/observe/logged-key.ts';
 import type { Reads, TableExport } from '../../services/read-api.ts';
 import type { Grant } from '../access/grant.ts';
 import { prefixInQuery } from '../access/prefix-rules.ts';
+import { breakOff } from '../answer/break-off.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
-import { NDJSON_TYPE, PROGRESS_PARAMETER, wantsProgress } from '../answer/progress-lines.ts';
+import { NDJSON_TYPE, PROGRESS_PARAMETER } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
 import { untilEverywhere, untilPrefixShown, verifyStep } from '../data/until-shown.ts';
 import { READ_PARAMETERS } from '../request/parameters.ts';
@@ -32,7 +34,8 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const request = stampedRequestOf(ctx, node);
   const { query, parameters } = request.head;
   const prefix = query.get('prefix') ?? '';
-  const readsOutcome = wantsProgress(query);
+  // An export has no progress lines, so only the parameter's form matters.
+  query.flag(PROGRESS_PARAMETER);
   await untilPrefixShown(request, node, prefix, parameters);
   ctx.set('Content-Type', NDJSON_TYPE);
   if (ctx.method === 'HEAD') {
@@ -51,7 +54,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
     ctx.set(POSITION_HEADER, formatPosition(table.position));
     ctx.status = 200;
     ctx.respond = false;
-    await send(ctx, table, { ...options, prefix, keys, signal, readsOutcome });
+    await send(ctx, table, { ...options, prefix, keys, signal });
   } finally {
     await table.close();
   }
@@ -80,14 +83,12 @@ interface SendOptions extends RouteOptions {
   readonly prefix: string;
   readonly keys: number;
   readonly signal: AbortSignal;
-  /** This is true if the client looks for a failure in the last line. */
-  readonly readsOutcome: boolean;
 }
 
 async function send(
   ctx: HttpContext,
   table: TableExport,
-  { prefix, keys, signal, readsOutcome, clock, stallMs, logger }: SendOptions,
+  { prefix, keys, signal, clock, stallMs, logger }: SendOptions,
 ): Promise<void> {
   const { res } = ctx;
   const writer = new ResponseWriter(res, { clock, stallMs });
@@ -106,11 +107,11 @@ async function send(
     }
   } catch (error) {
     if (res.destroyed) return;
-    logger.warn('an export broke off', { error: messageOf(error) });
+    logger.warn('an export broke off', { error: loggedMessage(error) });
     const { code, message } = publicErrorOf(error);
     await writer.write(Buffer.from(exportLine({ type: 'failed', code, message })));
-    // The status has left, so only an incomplete response can still show the failure to `curl -f`.
-    if (!readsOutcome) return void res.destroy();
+    // The table's copy need not wait for the connection.
+    return void breakOff(res, clock);
   }
   res.end();
 }

@@ -2,13 +2,15 @@
  * `GET /history/KEY` lists the writes of a key, newest first. The format of its response is in
  * protocol/history-document.ts.
  */
-import { messageOf, publicErrorOf, unexpectedText } from '../../base/errors.ts';
+import { publicErrorOf, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { HistoryEntry, HistoryLine } from '../../protocol/history-document.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
+import { loggedMessage } from '../../env/observe/logged-key.ts';
 import { keyInPath } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
+import { breakOff } from '../answer/break-off.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import {
   NDJSON_TYPE,
@@ -71,11 +73,10 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   } catch (error) {
     if (ctx.res.destroyed) throw new ClientGoneError();
     if (!lines.hasBegun) throw error;
-    logger.warn('the history of a key broke off', { error: messageOf(error) });
+    logger.warn('the history of a key broke off', { error: loggedMessage(error) });
     const { code, message } = publicErrorOf(error);
     await lines.write({ type: 'failed', code, message });
-    // The status has left, so only an incomplete response can still show the failure to `curl -f`.
-    if (!hasProgress) return void ctx.res.destroy();
+    return breakOff(ctx.res, options.clock);
   }
   ctx.res.end();
 }

@@ -5,13 +5,13 @@
  * `"lines":500` means that the first 500 lines were stored, and no others. A client that misses the outcome
  * can get it from `GET /import?id=…`.
  */
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { loggedMessage } from '../../env/observe/logged-key.ts';
 import { callerOf } from '../access/caller.ts';
 import type { Grant } from '../access/grant.ts';
 import { keysInBody, noKeys } from '../access/prefix-rules.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
-import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
@@ -55,8 +55,10 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   const { grant } = request;
   const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
   const id = idIn(query, grant);
-  // The commands find the primary by the redirect of an empty import, which has nothing to lose.
-  const isProbe = wantsProgress(query) && id === undefined && !announcesBody(ctx.req);
+  // An empty body is what a failed export leaves in a pipe. Only Shiplog's commands, which send no User-Agent,
+  // check their input themselves. They find the primary by the redirect of an empty import.
+  const refusesEmpty = ctx.req.headers['user-agent'] !== undefined;
+  const isProbe = !refusesEmpty && wantsProgress(query) && id === undefined && !announcesBody(ctx.req);
   refuseUnsynced(durability, 'an import');
   bodyKindOf(ctx.req.headers);
   if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
@@ -86,6 +88,7 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
     durability,
     quotaName: grant.quotaName,
     skip,
+    refusesEmpty,
     body,
     budget: requestBodies,
     checkKey: (key) => grant.checkKey(key),
@@ -107,7 +110,7 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
     ...caller,
     lines,
     position: formatPosition(position),
-    ...(failure !== undefined && { reason: messageOf(failure.cause) }),
+    ...(failure !== undefined && { reason: loggedMessage(failure.cause) }),
   });
   if (ctx.res.destroyed) throw new ClientGoneError();
   if (failure === undefined) {
@@ -115,7 +118,6 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
     return;
   }
   await progress.fail(failure, { ...failure.extra, position });
-  if (!ctx.req.complete) drainAfter(ctx.req, options);
 }
 
 async function showImport(ctx: HttpContext, options: RouteOptions): Promise<void> {

@@ -1,8 +1,9 @@
 /**
  * `DELETE /keys` deletes all keys in a range, in many batches. The response streams the progress meanwhile.
  */
-import { messageOf, publicErrorOf } from '../../base/errors.ts';
+import { publicErrorOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { loggedMessage, loggedRange } from '../../env/observe/logged-key.ts';
 import type { KeyRemoval } from '../../services/write-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { rangeInQuery } from '../access/prefix-rules.ts';
@@ -40,7 +41,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   if (route.kind === 'forward') return await new BulkRelay(ctx, request, route.primaryUrl, options).run();
 
   const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
-  const logFields = { ...callerOf(ctx), ...range };
+  const logFields = { ...callerOf(ctx), ...loggedRange(range) };
   logger.info('a deletion of many keys begins', {
     ...logFields,
     positionBefore: formatPosition(node.reads.visiblePosition()),
@@ -60,7 +61,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
     logger.info('a deletion of many keys broke off', {
       ...logFields,
       deleted: removal.deleted,
-      reason: messageOf(error),
+      reason: loggedMessage(error),
     });
     if (ctx.res.destroyed) throw new ClientGoneError();
     const known = publicErrorOf(error);

@@ -8,6 +8,7 @@ import {
 } from '../../protocol/promotion-document.ts';
 import type { TransportResponse } from '../../env/network/transport.ts';
 import { callerOf } from '../access/caller.ts';
+import { breakOff } from '../answer/break-off.ts';
 import { wantsProgress } from '../answer/progress-lines.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { checkStrayInput } from '../middleware/stray-input-check.ts';
@@ -34,7 +35,7 @@ export const OPERATION_ROUTES: readonly KoaRoute[] = [
 ];
 
 function promote(ctx: HttpContext, options: RouteOptions): Promise<void> {
-  const { node, logger } = options;
+  const { node, logger, clock } = options;
   return serveTransport(ctx, options, async (request) => {
     const body = Buffer.from((request.body as Uint8Array | undefined) ?? []).toString('utf8');
     const asked = promoteOptionsIn(body);
@@ -44,7 +45,8 @@ function promote(ctx: HttpContext, options: RouteOptions): Promise<void> {
       logger.info('an operator asks to promote this node', { ...callerOf(ctx), force: asked.force });
     }
     const events = node.admin.promote(asked);
-    return responseOf(isStreamed ? events : [await outcomeOf(events, asked)]);
+    const shown = isStreamed ? events : [await outcomeOf(events, asked)];
+    return responseOf(lines(shown, asked, () => breakOff(ctx.res, clock)));
   });
 }
 
@@ -90,16 +92,22 @@ async function setPaused(ctx: HttpContext, { node, logger }: RouteOptions, isPau
  * Waits for the end of a promotion, and returns its last event.
  * @throws ShiplogError if the promotion is refused, or if a dry run shows that it would be.
  */
-async function outcomeOf(events: PromoteEvents, { isDryRun }: PromoteOptions): Promise<PromoteEvent> {
+async function outcomeOf(events: PromoteEvents, asked: PromoteOptions): Promise<PromoteEvent> {
   let last: PromoteEvent | undefined;
   for await (const event of events) last = event;
-  if (last?.type === 'promoted') return last;
-  if (last?.type === 'refused') throw errorOf(last);
+  const failure = failureOf(last, asked);
+  if (failure !== undefined) throw failure;
+  return last!;
+}
+
+/** Returns undefined if a promotion's last event shows success. */
+function failureOf(last: PromoteEvent | undefined, { isDryRun }: PromoteOptions): ShiplogError | undefined {
+  if (last?.type === 'promoted') return undefined;
+  if (last?.type === 'refused') return errorOf(last);
   if (last?.type !== 'plan' || !isDryRun) {
-    throw new ShiplogError('outcome-unknown', 'the promotion ended without an outcome: run shiplog status');
+    return new ShiplogError('outcome-unknown', 'the promotion ended without an outcome: run shiplog status');
   }
-  if (last.plan.refusal !== null) throw errorOf(last.plan.refusal);
-  return last;
+  return last.plan.refusal === null ? undefined : errorOf(last.plan.refusal);
 }
 
 /** A refusal may have a peer's code, such as `token-required`, whose status would blame the client's request. */
@@ -108,18 +116,21 @@ function errorOf({ code, message, betterUrl, command }: PromotionRefusal): Shipl
   return new ShiplogError(isOwn ? code : 'promotion-refused', message, { extra: { betterUrl, command } });
 }
 
-/**
- * Streams the promotion's events as they happen, one per line. The promotion continues if the client
- * disconnects.
- */
-function responseOf(events: PromoteEvents): TransportResponse {
+function responseOf(body: TransportResponse['body']): TransportResponse {
   return {
     status: 200,
     headers: { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' },
-    body: lines(events),
+    body,
   };
 }
 
-async function* lines(events: PromoteEvents): AsyncGenerator<Uint8Array> {
-  for await (const event of events) yield Buffer.from(`${JSON.stringify(event)}\n`);
+/** Streams the promotion's events as they happen, one per line. The promotion continues if the client disconnects. */
+async function* lines(
+  events: PromoteEvents,
+  asked: PromoteOptions,
+  onFailure: () => Promise<void>,
+): AsyncGenerator<Uint8Array> {
+  let last: PromoteEvent | undefined;
+  for await (last of events) yield Buffer.from(`${JSON.stringify(last)}\n`);
+  if (failureOf(last, asked) !== undefined) await onFailure();
 }

@@ -2,10 +2,11 @@
  * `POST /undo` puts the keys of a range back to what they were at an earlier moment. The format of its
  * response is in protocol/undo-document.ts.
  */
-import { ShiplogError, messageOf, publicErrorOf } from '../../base/errors.ts';
+import { ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { type KeyRange, rangeOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { UndoReport, UndoSample } from '../../protocol/undo-document.ts';
+import { loggedMessage, loggedRange } from '../../env/observe/logged-key.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../services/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
@@ -66,7 +67,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
     });
   } catch (error) {
     if (undo === undefined) throw error;
-    logger.info('an undo broke off', { ...logFields(), reason: messageOf(error) });
+    logger.info('an undo broke off', { ...logFields(), reason: loggedMessage(error) });
     if (ctx.res.destroyed) throw new ClientGoneError();
     return await progress.fail(publicErrorOf(error), report());
   }
@@ -120,7 +121,7 @@ function reportOf(undo: RunningUndo, isDryRun: boolean): Omit<UndoReport, 'posit
 
 function logFieldsOf({ to, until, positionBefore, counts }: RunningUndo, range: KeyRange): LogFields {
   return {
-    ...range,
+    ...loggedRange(range),
     to: formatPosition(to),
     until: formatPosition(until),
     positionBefore: formatPosition(positionBefore),

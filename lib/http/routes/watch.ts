@@ -7,6 +7,8 @@ import type { Watch } from '../../services/watch/watch-api.ts';
 import type { WatchEvent } from '../../services/watch/watcher.ts';
 import { watchedKeys } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
+import { breakOff } from '../answer/break-off.ts';
+import { NDJSON_TYPE } from '../answer/progress-lines.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { logIfInternal, problemOf } from '../answer/problem.ts';
 import { ResponseWriter, UNBUFFERED } from '../answer/response-writer.ts';
@@ -48,7 +50,10 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   ctx.respond = false;
   res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
   if (ctx.method !== 'HEAD') {
-    await new WatchAnswer(res, { ...options, asked, format, heartbeatMs }).send(watch);
+    const answer = new WatchAnswer(res, { ...options, asked, format, heartbeatMs });
+    await answer.send(watch);
+    // For an EventSource, the end of a stream is only the cue to reconnect.
+    if (answer.hasFailed && format.contentType === NDJSON_TYPE) return breakOff(res, options.clock);
   }
   res.end();
 }
@@ -60,6 +65,7 @@ interface WatchAnswerOptions extends RouteOptions {
 }
 
 class WatchAnswer {
+  hasFailed = false;
   readonly #res: ServerResponse;
   readonly #options: WatchAnswerOptions;
   readonly #writer: ResponseWriter;
@@ -83,6 +89,7 @@ class WatchAnswer {
       }
     } catch (error) {
       if (this.#res.destroyed) return;
+      this.hasFailed = true;
       logIfInternal(logger, { method: 'GET', route: '/watch' }, error);
       await this.#writer.write(Buffer.from(format.problem(problemOf(error).body)));
     }
@@ -128,6 +135,7 @@ class WatchAnswer {
       if (event.isBinary && !asked.hasBase64) {
         // The error follows the earlier lines, so that the client can continue right before this change.
         this.#isOver = true;
+        this.hasFailed = true;
         return text + format.problem(problemOf(binaryValue(event.key!)).body);
       }
       text += watchLine(format, event, event.isCaughtUp ? undefined : doubt);

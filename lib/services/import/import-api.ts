@@ -10,6 +10,8 @@ export interface ImportOptions extends UnderQuota {
   readonly durability: WriteDurability;
   /** The import skips this many lines, which an earlier attempt has stored. */
   readonly skip: number;
+  /** Makes the import fail if its body has only blank lines, or none. */
+  readonly refusesEmpty?: boolean;
   /**
    * The request body.
    * - `next` returns the next chunk, or undefined at the end.

@@ -35,6 +35,7 @@ const BYTE_ORDER_MARK = Buffer.from('\ufeff');
 
 export class ImportLines {
   readonly #skip: number;
+  readonly #refusesEmpty: boolean;
   #line = 0;
   #emptyLines = 0;
   #isExport = false;
@@ -44,7 +45,8 @@ export class ImportLines {
    * @param skip the number of leading lines that an earlier attempt has already imported. They are not
    * imported again, but are still checked for the header and footer lines that enclose an export.
    */
-  constructor(skip: number) {
+  constructor(skip: number, { refusesEmpty = false } = {}) {
+    this.#refusesEmpty = refusesEmpty;
     this.#skip = skip;
   }
 
@@ -83,7 +85,7 @@ export class ImportLines {
 
   /**
    * Checks that the input was complete. Call this after the last line.
-   * @throws ShiplogError `export-incomplete`, or `bad-request` if there were fewer lines than `skip`.
+   * @throws ShiplogError `export-incomplete`, or `bad-request` if there were too few lines.
    */
   end(): void {
     if (this.#line < this.#skip) {
@@ -92,6 +94,7 @@ export class ImportLines {
         `the body has ${counted(this.#line, 'line')}, ${this.#skip} were to be skipped: is it the same file?`,
       );
     }
+    if (this.#refusesEmpty && this.#line === this.#emptyLines) throw emptyInput();
     if (this.#isExport && !this.#hasFooter) {
       throw new ShiplogError('export-incomplete', 'the export has no footer, so its end is missing');
     }
@@ -147,6 +150,13 @@ export class ImportLines {
         );
     }
   }
+}
+
+export function emptyInput(): ShiplogError {
+  return new ShiplogError(
+    'bad-request',
+    'the input is empty: has the program that writes it failed? Even an export of no keys has two lines',
+  );
 }
 
 /**

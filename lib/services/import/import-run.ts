@@ -105,7 +105,7 @@ export class ImportRun implements RunningImport {
     this.#node = node;
     this.#clock = clock;
     this.#options = options;
-    this.#lines = new ImportLines(options.skip);
+    this.#lines = new ImportLines(options.skip, options);
     this.#memory = options.budget.open();
     this.#splitter = new LineSplitter({
       lineBytesMax: LIMITS.importLineBytesMax,

@@ -2,6 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { endingAfter } from '../../client/admin/export-download.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
+import { emptyInput } from '../../services/import/import-lines.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
 import { type NamedFormat, importRecordLines } from './import-records.ts';
@@ -53,12 +54,13 @@ export class ImportSource {
 
   /**
    * Yields the input as JSON lines.
-   * @throws ShiplogError if the format is unsupported or the file is damaged.
+   * @throws ShiplogError if the format is unsupported, or the file is empty or damaged.
    */
   async *lines(): AsyncGenerator<Uint8Array, void> {
     const source = this.#options.bytes[Symbol.asyncIterator]();
     try {
       const head: Buffer[] = [];
+      await readPastBlanks(source, head);
       const format = await this.#recognize(source, head);
       const whole = joined(head, source);
       if (format.kind === 'foreign') throw new ShiplogError('bad-request', this.#withFile(format.hint));
@@ -87,10 +89,8 @@ export class ImportSource {
   ): Promise<ImportFormat | { readonly kind: NamedFormat }> {
     const { format } = this.#options;
     if (format !== undefined) return { kind: format };
-    for (;;) {
-      const { done, value } = await source.next();
-      if (done !== true) head.push(Buffer.from(value.buffer, value.byteOffset, value.length));
-      const recognized = recognizeFormat(Buffer.concat(head), done === true);
+    for (let isWhole = false; ; isWhole = !(await readChunk(source, head))) {
+      const recognized = recognizeFormat(Buffer.concat(head), isWhole);
       if (recognized !== undefined) return recognized;
     }
   }
@@ -99,6 +99,20 @@ export class ImportSource {
     const { file } = this.#options;
     return file === '-' ? hint : hint.replaceAll('FILE', () => commandLine([file], {}));
   }
+}
+
+/** @throws ShiplogError if the input has only white space, as the output of a program that has failed does. */
+async function readPastBlanks(source: AsyncIterator<Uint8Array>, head: Buffer[]): Promise<void> {
+  do {
+    if (!(await readChunk(source, head))) throw emptyInput();
+  } while (head.at(-1)!.toString().trim() === '');
+}
+
+/** Appends the next chunk to `head`. Returns false at the end of the input. */
+async function readChunk(source: AsyncIterator<Uint8Array>, head: Buffer[]): Promise<boolean> {
+  const { done, value } = await source.next();
+  if (done !== true) head.push(Buffer.from(value.buffer, value.byteOffset, value.length));
+  return done !== true;
 }
 
 async function* joined(

@@ -8,6 +8,7 @@ import { PassThrough, Readable } from 'node:stream';
 
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
+import { readToBreak } from '../../support/read-to-break.ts';
 import { requires } from '../../support/requires.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestCa } from '../../support/test-ca.ts';
@@ -179,6 +180,12 @@ describe('HAProxy with config/haproxy.cfg', function () {
     expect(await ask('/export')).to.match(/"count":3/);
     expect(await ask('/import?id=x')).to.match(/"state":"done","lines":1/);
     expect((await haproxy.countsOf('replicas'))['node2']!.succeeded - before, 'mget and export').to.equal(2);
+  });
+
+  it('passes on the last line of a failed stream, and that the stream is incomplete', async () => {
+    const response = await fetch(`${haproxy.url}/watch?key=bytes`);
+    await fetch(`${haproxy.url}/set/bytes`, { method: 'POST', body: Uint8Array.of(0xff) });
+    expect(await readToBreak(response)).to.include('"code":"binary-value"');
   });
 
   it('answers 503 to a write while there is no primary, which was carried out nowhere', async () => {

@@ -6,6 +6,7 @@ import { forwardBulkRequest } from '../../../lib/cluster/forwarding/forwarded-bu
 import { RealTransport } from '../../../lib/env/network/real-transport.ts';
 import { type Transport, bodyOf } from '../../../lib/env/network/transport.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
+import { readToBreak } from '../../support/read-to-break.ts';
 import { TcpProxy } from '../../support/tcp-proxy.ts';
 import { until } from '../../support/until.ts';
 import { TestServer, problemOf } from '../test-server.ts';
@@ -107,6 +108,22 @@ describe('an import, an undo or a range delete at a replica', () => {
   });
 
   for (const node of ['primary', 'replica']) {
+    it(`names a late failure, and then breaks the response off, at the ${node}`, async () => {
+      const upload = await beginImport('', node === 'primary' ? primary : replica);
+      const response = await upload.response;
+      await upload.send('nonsense\n');
+      expect(await clock.advanceSlowlyUntil(readToBreak(response), 50)).to.match(
+        /{"type":"failed",.*"code":"bad-json".*\n$/,
+      );
+    });
+
+    it(`refuses an empty import, at the ${node}`, async () => {
+      for (const body of ['', '\n']) {
+        const response = await (node === 'primary' ? primary : replica).post('/import', body);
+        expect((await problemOf(response, 400, 'bad-request'))['detail']).to.include('the input is empty');
+      }
+    });
+
     it(`gives a late failure its status with progress=false, at the ${node}`, async () => {
       const upload = await beginImport('?progress=false', node === 'primary' ? primary : replica);
       await upload.send('nonsense\n');
@@ -127,7 +144,9 @@ describe('an import, an undo or a range delete at a replica', () => {
   it('leaves a begun response incomplete if the link breaks', async () => {
     const response = await (await beginImport('')).response;
     link.cutAll();
-    expect(await response.text().catch(String)).to.contain('terminated');
+    expect(await clock.advanceSlowlyUntil(readToBreak(response), 50)).to.match(
+      /"code":"outcome-unknown".*\n$/,
+    );
   });
 
   it('gives up on a primary that falls silent, and sends it no further job', async () => {

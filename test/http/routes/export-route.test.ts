@@ -1,10 +1,14 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
+import { buffer } from 'node:stream/consumers';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
+import { ExportDownload } from '../../../lib/client/admin/export-download.ts';
+import { openAccess } from '../../../lib/client/node-index.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
+import { readToBreak } from '../../support/read-to-break.ts';
 import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -108,11 +112,19 @@ describe('the export route', () => {
     ] as const) {
       let rows = 0;
       server.stubs.beforeRow(() => ((rows += 1) === 4 ? Promise.reject(error) : Promise.resolve()));
-      const lines = linesOf(await (await server.fetch('/export')).text());
+      const lines = linesOf(await readToBreak(await server.fetch('/export')));
       expect(lines).to.have.length(5);
       expect(lines.at(-1)).to.include({ type: 'failed', code });
       expect(JSON.stringify(lines.at(-1))).not.to.contain('secret');
     }
+  });
+
+  it("lets the commands' download name the cause of a late failure", async () => {
+    await start();
+    await fill(5);
+    server.stubs.beforeRow(() => Promise.reject(new ShiplogError('overloaded', 'too much')));
+    const download = new ExportDownload({ ...openAccess(), url: server.url });
+    expect(await buffer(download.chunks()).catch(String)).to.include('the export broke off: too much');
   });
 
   it('leaves the response incomplete if it fails late with progress=false', async () => {
@@ -174,7 +186,7 @@ describe('the export route', () => {
     const gate = Promise.withResolvers<void>();
     let rows = 0;
     server.stubs.beforeRow(() => ((rows += 1) < 5 ? Promise.resolve() : gate.promise));
-    const answer = server.fetch('/export').then((response) => response.text());
+    const answer = server.fetch('/export').then(readToBreak);
     while (rows < 5) await new Promise((resolve) => setTimeout(resolve, 5));
     const stopped = server.listener.close({ graceMs: 5_000, endStreams: () => gate.resolve() });
     const lines = linesOf(await answer);

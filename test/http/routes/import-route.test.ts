@@ -125,9 +125,15 @@ describe('the import route', () => {
         ['__proto__', ''],
       ]),
     );
-    expect(await documents(await post(''))).to.deep.equal([
-      { type: 'done', lines: 0, position: '1.c04d-43' },
-    ]);
+  });
+
+  it("refuses an empty body, unless it comes from Shiplog's commands", async () => {
+    await start();
+    await problemOf(await post(''), 400, 'bad-request');
+    const { sent, said, ended } = await upload();
+    sent.end();
+    await ended;
+    expect(said).to.deep.equal([{ type: 'done', lines: 0, position: '1.c04d-41' }]);
   });
 
   it('counts empty lines and skips them, and a byte order mark at the beginning of a line', async () => {
@@ -206,7 +212,7 @@ describe('the import route', () => {
     ).to.equal(403);
   });
 
-  it('is redirected by a replica that does not forward, and by any replica if it is empty', async () => {
+  it('is redirected by a replica that does not forward, and by any replica if it is the probe of a command', async () => {
     await start();
     const forward = spy(server.node.routing, 'forward');
     for (const [kind, body] of [
@@ -214,8 +220,10 @@ describe('the import route', () => {
       ['redirect', '{"key":"a","value":"1"}'],
     ] as const) {
       server.stubs.route({ kind, primaryUrl: 'http://primary:1' });
-      const response = await post(body, '?skip=0');
-      expect([response.status, response.headers.get('location')]).to.deep.equal([
+      const response = await server.raw(
+        `POST /import?skip=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+      );
+      expect([response!.status, response!.headers['location']]).to.deep.equal([
         307,
         'http://primary:1/import?skip=0',
       ]);
@@ -507,6 +515,8 @@ describe('the import route', () => {
       ['progress', 10],
     ]);
     sent.end('oops\n');
+    await until(() => said.length === 4);
+    await clock.advance(1_000);
     await ended;
     expect(said.at(-1)).to.deep.include({
       type: 'failed',
@@ -528,6 +538,8 @@ describe('the import route', () => {
     sent.write('{"key":"b","value":"1"}\n');
     await until(() => said.length === 1);
     const stopped = server.listener.close({ graceMs: 5_000 });
+    await until(() => said.length === 2);
+    await clock.advance(1_000);
     await ended;
     sent.destroy();
     expect(said[1]).to.include({ type: 'failed', code: 'stopping', lines: 2 });
@@ -623,6 +635,8 @@ describe('the import route', () => {
       await bring(`{"key":"k","value":"${'x'.repeat(KIB)}"}\n`, lines);
     }
     for (let lines = 6; lines <= 7; lines += 1) await bring('{"del":"k"}\n', lines);
+    await until(() => said.at(-1)?.['type'] === 'failed');
+    await clock.advance(1_000);
     await ended;
     expect(said.at(-1)).to.include({ type: 'failed', code: 'body-timeout', lines: 7 });
     sent.destroy();

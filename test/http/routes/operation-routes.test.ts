@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { spy } from 'sinon';
 import { DiskFullError } from '../../../lib/base/errors.ts';
 import type { PromoteEvent } from '../../../lib/protocol/promotion-document.ts';
+import { readToBreak } from '../../support/read-to-break.ts';
 import { TestServer, problemOf, rawProblemOf } from '../test-server.ts';
 
 describe('POST /promote', () => {
@@ -31,6 +32,26 @@ describe('POST /promote', () => {
       { force: false, isDryRun: false, acceptLoss: null, expectKind: undefined },
       { force: true, isDryRun: true, acceptLoss: 12, expectKind: 'forced' },
     ]);
+  });
+
+  it('breaks its stream off after the last event, unless that shows success', async () => {
+    const refusal = { code: 'promotion-refused', message: 'no' };
+    const answerTo = (last: object, body = ''): Promise<Response> => {
+      server.node.admin.promote = async function* () {
+        yield last as PromoteEvent;
+      };
+      return server.post('/promote', body);
+    };
+    const plan = { type: 'plan', plan: { refusal: null } };
+    expect(await (await answerTo({ type: 'promoted' })).json()).to.deep.equal({ type: 'promoted' });
+    expect(await (await answerTo(plan, '{"dryRun":true}')).json()).to.deep.equal(plan);
+    for (const [last, body] of [
+      [{ type: 'refused', ...refusal }, ''],
+      [{ type: 'plan', plan: { refusal } }, '{"dryRun":true}'],
+      [plan, ''],
+    ] as const) {
+      expect(JSON.parse(await readToBreak(await answerTo(last, body)))).to.deep.equal(last);
+    }
   });
 
   describe('with progress=false', () => {

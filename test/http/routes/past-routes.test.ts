@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { UndoPair, NO_KEYS, del, engineOf, put } from '../../services/past/undo-pair.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
+import { readToEnd } from '../../support/read-to-break.ts';
 import { until } from '../../support/until.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -34,7 +35,9 @@ describe('POST /undo and GET /history/KEY', () => {
   async function ask(method: string, target: string): Promise<Response> {
     let answer: Response | undefined;
     const asking = server.fetch(target, { method }).then(async (response) => {
-      answer = new Response(await response.text(), response);
+      const { text, isComplete } = await readToEnd(response);
+      expect(isComplete, text).to.equal(!text.includes('"type":"failed"'));
+      answer = new Response(text, response);
     });
     const hasEnded = { value: false };
     void asking.catch(() => {}).then(() => (hasEnded.value = true));
@@ -97,12 +100,34 @@ describe('POST /undo and GET /history/KEY', () => {
     expect(await problemOf(response, 504, 'ack-timeout')).to.include({ to: good, positionBefore });
   });
 
-  it('leaves a history incomplete that fails late with progress=false', async () => {
+  it('leaves a history incomplete that fails late', async () => {
     expect((await linesOf('GET', '/history/k/1?progress=false')).at(-1)).to.include({ type: 'done' });
     const { past } = cluster.primary.node;
     const history = past.history.bind(past);
     past.history = (...given) => history(...given).then(() => Promise.reject(new Error('late')));
-    expect(await ask('GET', '/history/k/1?progress=false').catch(String)).to.contain('terminated');
+    for (const query of ['', '?progress=false']) {
+      expect((await linesOf('GET', `/history/k/1${query}`)).at(-1)).to.include({ type: 'failed' });
+    }
+  });
+
+  it('logs no whole key of an undo, a range delete, a failed history or a failed import', async () => {
+    const logged: unknown[] = [];
+    const log = (...line: unknown[]): void => void logged.push(line);
+    await server.stop();
+    const app = { node: cluster.primary.node, logger: { debug: log, info: log, warn: log, error: log } };
+    server = await TestServer.start({ clock: cluster.clock, isFast: false, app });
+    await cluster.write({ kind: 'put', key: 'k/secret', value: Buffer.of(0xff) }, put('k/secret', 'text'));
+    expect((await linesOf('GET', '/history/k/secret')).at(-1)).to.include({ code: 'binary-value' });
+    await linesOf('POST', `/undo?key=k/secret&to=${good}`);
+    await linesOf('DELETE', '/keys?prefix=k/secret');
+    const secret = 't'.repeat(40);
+    server.useTokens([{ secret, scope: 'client-write', name: 'shop', prefixes: ['shop/'] }]);
+    await problemOf(
+      await server.post('/import', '{"del":"k/secret"}', { authorization: `Bearer ${secret}` }),
+      403,
+      'prefix-required',
+    );
+    expect(JSON.stringify(logged)).to.include('k/#').and.not.include('secret');
   });
 
   it('stops an undo as soon as its client has closed the connection', async () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { readToBreak } from '../../support/read-to-break.ts';
 import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -22,6 +23,17 @@ describe('GET /watch', () => {
     server = await TestServer.start({ node: WITHOUT_DATA });
     await problemOf(await server.fetch('/watch'), 503, 'not-ready');
     await problemOf(await server.fetch('/watch?limit=0', EVENT_STREAM), 400, 'bad-request');
+  });
+
+  it('breaks lines of JSON off after a problem, and ends an event stream', async () => {
+    server = await TestServer.start();
+    const [lines, events] = [await server.fetch('/watch'), await server.fetch('/watch', EVENT_STREAM)];
+    await server.post('/set/key', Uint8Array.of(0xff), { 'content-type': 'application/octet-stream' });
+    expect(await readToBreak(lines)).to.include('"code":"binary-value"');
+    expect(await events.text()).to.include('event: problem');
+    const stopped = await server.fetch('/watch');
+    server.streams.end();
+    expect(await readToBreak(stopped)).to.include('"code":"stopping"');
   });
 
   it('says in the head and in a line with a change that the node is behind', async () => {

@@ -125,6 +125,18 @@ describe('ImportSource', () => {
     });
   }
 
+  it('refuses an input with nothing but white space, in any format', async () => {
+    for (const format of [undefined, 'dotenv', 'consul', 'etcd'] as const) {
+      for (const chunks of [[], [''], ['\ufeff', ' \r\n']]) {
+        const { text, failure } = await read(
+          chunks.map((chunk) => Buffer.from(chunk)),
+          format,
+        );
+        expect([text, failure?.slice(0, 18)]).to.deep.equal(['', 'the input is empty']);
+      }
+    }
+  });
+
   for (const [title, content] of [
     ['lines', LINES],
     ['a record alone', '{"key":"a","value":"1"}'],
@@ -135,7 +147,6 @@ describe('ImportSource', () => {
     ['lines with other fields', '{"set":"a","to":"1"}\n{"set":"b","to":"2"}\n'],
     ['a record with a field too many, which might be an object of keys', '{"key":"a","value":"1","ttl":"5"}'],
     ['a long line', `{"key":"a","value":"${'x'.repeat(100_000)}"}\n`],
-    ['nothing', ''],
   ] as const) {
     it(`hands over ${title} as it came`, async () => {
       expect(await read([Buffer.from(content)])).to.deep.equal({

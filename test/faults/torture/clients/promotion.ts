@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { textWithFailure } from '../../../support/read-to-break.ts';
 
 const PROMOTE = fileURLToPath(new URL('../../../../bin/promote', import.meta.url));
 const PROMOTE_TIMEOUT_MS = 60_000;
@@ -83,7 +84,7 @@ export async function postPromote(url: string): Promise<PromotionEnd> {
     headers: { 'content-type': 'application/json' },
     body: '{}',
   });
-  const text = await response.text();
+  const text = await textWithFailure(response);
   if (response.status !== 200) {
     throw new Error(`POST ${url}/promote answered ${response.status} ${text}, expected 200`);
   }

@@ -4,6 +4,7 @@ import { isPageKey, splitPageKey } from '../../../../../lib/protocol/pages.ts';
 import type { UndoDone, UndoLine } from '../../../../../lib/protocol/undo-document.ts';
 import { RIG_HEADERS } from '../../rig/token.ts';
 import type { Tally } from '../site/tally.ts';
+import { textWithFailure } from '../../../../support/read-to-break.ts';
 
 export const GATEWAY_PREFIX = 'redis/';
 const TIMEOUT_MS = 20_000;
@@ -82,7 +83,7 @@ async function lastLineOf(method: string, url: string, query: Query): Promise<un
     headers: { ...RIG_HEADERS, accept: 'application/json' },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   })
-    .then((response) => response.text())
+    .then(textWithFailure)
     .catch(() => undefined);
   return text === undefined ? undefined : JSON.parse(text.trimEnd().split('\n').at(-1)!);
 }
