@@ -29,6 +29,16 @@ describe('a clear that gets no prompt answer', () => {
     expect(await clearing).to.equal(4);
   });
 
+  it('names the cause of a late failure, without waiting for the end of the response', async () => {
+    const line = { type: 'failed', deleted: 1, position: '1.aaaa-1', code: 'disk-full', message: 'no space' };
+    const start = (body: ReadableStreamDefaultController): void =>
+      body.enqueue(Buffer.from(`${JSON.stringify(line)}\n`));
+    const failing: Fetch = async () => new Response(new ReadableStream({ start }));
+    expect(await connect(FIRST, { fetch: failing }).clear({ all: true }).catch(String)).to.include(
+      'broke off (no space)',
+    );
+  });
+
   it('leaves a frozen primary for its successor', async () => {
     const frozen: Fetch = async (url, init) => (url.startsWith(FIRST) ? silent(url, init) : done(4));
     const clearing = connect([FIRST, SECOND], { fetch: frozen }).clear({ all: true });
