@@ -1,4 +1,4 @@
-import { readdir } from 'node:fs/promises';
+import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
@@ -156,6 +156,17 @@ describe('plain reads of real nodes', () => {
       await readDuring([primary, replica, chained], async () =>
         expect(await replica.promote()).to.equal(true),
       );
+    });
+
+    it('give a backup of a chained replica the last acknowledged write', async () => {
+      const chained = await cluster.start('chained', { follow: replica.url, ...arbiterOf(cluster) });
+      for (const value of ['first-value', 'second-value']) {
+        await primary.set('price', value);
+        const file = join(cluster.directory, value);
+        const { code, stderr } = await shiplog(['snapshot', 'save', chained.url, file]);
+        expect(code, stderr).to.equal(0);
+        expect((await readFile(file)).includes(value)).to.equal(true);
+      }
     });
 
     it('all succeed on the replica when the primary is killed', async () => {

@@ -6,7 +6,7 @@ import { transportChannel } from './transport-channel.ts';
 
 const TIMEOUT_MS = 15_000;
 /** A read of no keys waits like any other, and works on a damaged table too. */
-const CURRENT_READ = { ...EMPTY_READ, target: '/mget?read=current' };
+const CURRENT_READ = { ...EMPTY_READ, target: '/mget?facts=true&read=current' };
 
 /**
  * Resolves once a node has every write that was acknowledged before the call.
