@@ -12,7 +12,7 @@ const AHEAD_MAX = 200;
 const SILENCE_TIMEOUT_MS = 20_000;
 
 /**
- * In the order of `keys`.
+ * Returns what this node has, even while it has no primary, in the order of `keys`.
  * @throws Error when one is answered neither 200 nor 404, or not at all.
  */
 export async function readKeys(url: string, keys: readonly string[]): Promise<readonly Reading[]> {
@@ -27,7 +27,9 @@ export async function readKeys(url: string, keys: readonly string[]): Promise<re
     if (asked - readings.length > AHEAD_MAX / 2) return;
     const next = keys.slice(asked, readings.length + AHEAD_MAX);
     asked += next.length;
-    socket.write(next.map((key) => `GET /get/${key} HTTP/1.1\r\nHost: ${host}\r\n\r\n`).join(''));
+    socket.write(
+      next.map((key) => `GET /get/${key} HTTP/1.1\r\nHost: ${host}\r\nShiplog-Read: any\r\n\r\n`).join(''),
+    );
   };
 
   if (keys.length === 0) return [];

@@ -76,9 +76,12 @@ export class WriteClient {
     }
   }
 
-  /** @throws Error when the node does not say what it has: neither 200 nor 404. */
+  /**
+   * Reads what this node has, even while it has no primary.
+   * @throws Error when the node does not say what it has: neither 200 nor 404.
+   */
   async read(key: string): Promise<Reading> {
-    const answer = await this.#exchange(`GET /get/${key}`);
+    const answer = await this.#exchange(`GET /get/${key}?read=any`);
     if (answer.status === 404) return { key, value: null, position: null };
     if (answer.status !== 200 || answer.body === undefined) {
       throw new Error(
@@ -91,7 +94,7 @@ export class WriteClient {
 
   /** A read that must not be older than `minPosition`. Never throws: status 0 where there was no answer. */
   readAtLeast(key: string, minPosition: Position): Promise<ReadAnswer> {
-    return this.#ask(key, `min=${formatPosition(minPosition)}`);
+    return this.#ask(key, `read=any&min=${formatPosition(minPosition)}`);
   }
 
   /** Answered only where the node is in step at this moment. Never throws, either. */

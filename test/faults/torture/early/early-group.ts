@@ -95,7 +95,9 @@ export function checkEarlyGroup(
 
 async function shows({ url }: Seat, { key, value }: LoggedOperation): Promise<boolean> {
   try {
-    const response = await fetch(`${url}/get/${key}`, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
+    const response = await fetch(`${url}/get/${key}?read=any`, {
+      signal: AbortSignal.timeout(READ_TIMEOUT_MS),
+    });
     const body = await response.text();
     return value === null ? response.status === 404 : body === value;
   } catch (error) {
