@@ -1,7 +1,7 @@
 /**
  * An Express application keeps its sessions, a login limit, a cache and a job lock in Shiplog, so any number
- * of its processes can run side by side. While the cluster has no primary, logins and the job wait for one,
- * and the pages that only read are still answered.
+ * of its processes can run side by side. While the cluster has no primary, sessions and the job wait for one,
+ * and visitors without a session still get the product pages.
  */
 import { randomUUID } from 'node:crypto';
 import type { AddressInfo } from 'node:net';
@@ -25,7 +25,9 @@ const { PORT = '3000', SESSION_SECRET = randomUUID() } = process.env;
 const MINUTE_MS = 60_000;
 
 const db = connect(urls);
-const cache = new Keyv<string>({ store: new KeyvShiplog(db, { prefix: 'example/cache/' }), ttl: MINUTE_MS });
+// An old description does no harm, unlike a session that outlives its logout.
+const cacheStore = new KeyvShiplog(connect(urls, { allowStale: true }), { prefix: 'example/cache/' });
+const cache = new Keyv<string>({ store: cacheStore, ttl: MINUTE_MS });
 const app = express();
 
 app.use(express.urlencoded());

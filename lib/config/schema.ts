@@ -136,8 +136,8 @@ export const OPTIONS = {
     group: 'node',
     live: true,
     description:
-      'Host headers to accept on requests that change something, besides loopback names and the ' +
-      "node's own name",
+      'Host headers to accept on writes, and without tokens also on reads, besides loopback names ' +
+      "and the node's own name",
   }),
   replicaWrites: option({
     type: oneOf('forward', 'redirect', 'reject'),

@@ -8,11 +8,11 @@
 import type { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, expectedError, assert } from '../../base/errors.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
@@ -40,7 +40,7 @@ export interface LeasedReadsOptions {
     readonly isInStep: boolean;
     readonly minAppliedLsn: number;
     readonly replicatedLsn: number;
-    readonly lastHeartbeat: Pick<HeartbeatFrame, 'epoch' | 'keepsStep'> | undefined;
+    readonly lastHeartbeat: { readonly epoch: EpochRef; readonly keepsStep?: boolean } | undefined;
   };
   /** Returns true if this node's configuration uses `ack=step`. */
   readonly keepsStep: () => boolean;

@@ -72,7 +72,7 @@ describe('the example web-app.ts', () => {
     expect((await get(`${west}/products/1`)).body).to.deep.equal(product('1', true));
   });
 
-  it('answers pages that only read while there is no primary, and writes again after a promotion', async () => {
+  it('answers product pages while there is no primary, and sessions after a promotion', async () => {
     const { cookie } = await logIn(east, 'cy');
     await get(`${east}/products/known`);
     await eventually(() => isCached('known'));
@@ -83,10 +83,10 @@ describe('the example web-app.ts', () => {
     // page.
     let hasLoginEnded = false;
     const waitingLogin = logIn(west, 'dee').finally(() => (hasLoginEnded = true));
+    const waitingPage = get(`${east}/`, cookie);
     const readPages = async (app: string, newId: string): Promise<void> => {
-      expect((await get(`${app}/`, cookie)).body).to.deep.equal({ user: 'cy' });
-      expect((await get(`${app}/products/known`, cookie)).body).to.deep.equal(product('known', true));
-      expect((await get(`${app}/products/${newId}`, cookie)).body).to.deep.equal(product(newId, false));
+      expect((await get(`${app}/products/known`)).body).to.deep.equal(product('known', true));
+      expect((await get(`${app}/products/${newId}`)).body).to.deep.equal(product(newId, false));
     };
     for (const round of [1, 2, 3]) {
       await Promise.all([readPages(east, `east-${round}`), readPages(west, `west-${round}`)]);
@@ -94,6 +94,7 @@ describe('the example web-app.ts', () => {
     expect(hasLoginEnded, 'the login ended before the pages').to.equal(false);
 
     await eventually(() => replica.promote());
+    expect((await waitingPage).body).to.deep.equal({ user: 'cy' });
     const login = await waitingLogin;
     expect((await get(`${east}/`, login.cookie)).body).to.deep.equal({ user: 'dee' });
     expect(await replica.get('example/logins/dee')).to.equal('1');
