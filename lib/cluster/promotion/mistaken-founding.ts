@@ -41,7 +41,7 @@ function isEstablished({ history, end }: PeerState, facts: FoundingFacts): boole
   // A restore or a promotion begins a later epoch.
   if (facts.isNewCluster || facts.hasHadReplica || history.current?.number !== 1) return true;
   const hasWrites = end.lsn > history.current.firstLsn;
-  return hasWrites && facts.emptyAgoMs > YOUNG_MS;
+  return hasWrites && facts.emptyAgoMs >= YOUNG_MS;
 }
 
 /** A replica on another machine lists a primary that advertises localhost under the URL that it connects to. */

@@ -41,6 +41,8 @@ export interface UpstreamLinkOptions {
 
 /** A failover is expected to be over this long after `failoverAfterMs`. */
 const FAILOVER_MS_MAX = 5_000;
+/** A replica that gets no lease within this time may never get one, as on a slow link. */
+const FIRST_LEASE_MS_MAX = 3_000;
 
 export class UpstreamLink {
   readonly #options: UpstreamLinkOptions;
@@ -52,6 +54,8 @@ export class UpstreamLink {
   #refusedMs = Number.NEGATIVE_INFINITY;
   #lastHeartbeat: HeartbeatFrame | undefined;
   #lastInStep: HeartbeatFrame | undefined;
+  /** The monotonic time until which this process expects its first lease. Undefined before the first heartbeat. */
+  #firstLeaseDueMs: number | undefined;
   #grantedMs: number;
   #primaryHeartbeatMs = Number.NEGATIVE_INFINITY;
   #heldLsn = Number.POSITIVE_INFINITY;
@@ -154,6 +158,8 @@ export class UpstreamLink {
 
   #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
+    this.#firstLeaseDueMs ??=
+      heartbeat.path.length === 1 ? this.#nowMs() + FIRST_LEASE_MS_MAX : Number.NEGATIVE_INFINITY;
     if (heartbeat.path.length === 1) this.#primaryHeartbeatMs = this.#nowMs();
     if (heartbeat.path.length === 1) this.notePrimaryAlive();
     this.#noteHeld(heartbeat.heldLsn);
@@ -166,6 +172,12 @@ export class UpstreamLink {
     // A primary that grants no leases waits for no replica, so a live stream is the most that one can have.
     const isInStep = heartbeat?.keepsStep === true ? this.isInStep : this.isFollowingPrimary;
     this.#lastInStep = isInStep ? heartbeat : undefined;
+    if (this.#lastInStep !== undefined) this.#firstLeaseDueMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** True in the moment between this process's first heartbeat and its first lease. */
+  get awaitsFirstLease(): boolean {
+    return this.#nowMs() < (this.#firstLeaseDueMs ?? Number.NEGATIVE_INFINITY);
   }
 
   /**

@@ -69,6 +69,24 @@ describe('a failover without an arbiter', () => {
     });
   }
 
+  it('needs no force as soon as a new replica is ready', async () => {
+    const { cluster, primary, replica } = await MemoryCluster.pair(STEP);
+    await cluster.clock.untilTrue(() => replica.node.report.readiness().ok);
+    primary.kill();
+    expect(await promote(cluster, replica)).to.include({ type: 'promoted', kind: 'failover' });
+  });
+
+  it('needs force if a replica is ready without ever having had a lease', async () => {
+    const cluster = new MemoryCluster();
+    const primary = cluster.machine('primary', STEP);
+    const replica = cluster.machine('replica', { ...STEP, follow: primary.url });
+    cluster.network.latencyMs = () => 400;
+    for (const machine of [primary, replica]) await machine.start();
+    await cluster.clock.untilTrue(() => replica.node.report.readiness().ok);
+    primary.kill();
+    await expectNeedsForce(cluster, replica);
+  });
+
   it('needs force if the replica still heard the primary, but had no lease', async () => {
     const { cluster, primary, replica } = await settledPair('step');
     cluster.network.latencyMs = (from) => (from === replica.url ? 2_000 : 1);
