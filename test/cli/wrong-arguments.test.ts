@@ -120,7 +120,10 @@ describe('every command', () => {
         inspect(run([...validLine(command), ...words]).received, { depth: null });
       return receivedWith([...first!, ...second]) === receivedWith(second) ? [[...first!, ...second]] : [];
     });
-    expect(silentAmong(lines)).to.deep.equal([]);
+    // A systemd drop-in overrides the flags of the gateway's unit.
+    expect(silentAmong(lines)).to.have.members(
+      ['url', 'token', 'ca', 'password'].map((name) => `redis --${name}-file a --${name}-file b`),
+    );
     expect(run(['status', '--watch', '2', '--watch', '3']).stderr).to.include('more than once');
     for (const words of ['status --watch --watch', 'export --prefix a --prefix=a']) {
       expect(run(words.split(' ')), words).to.include({ isRefused: false, stderr: '' });

@@ -19,6 +19,8 @@ import { parseText } from './common-options.ts';
 const VERSION_FLAGS = ['-V', '--version'];
 const HELP_FLAGS = ['-h', '--help'];
 const ERRORS_OF_DASHES = ['commander.unknownOption', 'commander.missingArgument'];
+/** The gateway's systemd unit passes these flags, and a drop-in can only override them by repeating them. */
+const GATEWAY_UNIT_FLAGS = ['--url-file', '--token-file', '--ca-file', '--password-file'];
 
 export class GuardedCommand extends Command {
   protected readonly terminal: Terminal;
@@ -95,7 +97,8 @@ export class GuardedCommand extends Command {
   #checkValues(option: Option, values: readonly string[]): void {
     const kept: unknown = this.getOptionValue(option.attributeName());
     const isList = Array.isArray(kept) || (values.length > 1 && kept === values.join(','));
-    if (!isList && new Set(values).size > 1) {
+    const isOverride = this.name() === 'redis' && GATEWAY_UNIT_FLAGS.includes(option.long!);
+    if (!isList && !isOverride && new Set(values).size > 1) {
       this.error(`error: ${option.long} is given more than once, but takes one value`);
     }
     if (values.includes('')) this.#warnOfEmpty(option.long!);
