@@ -58,13 +58,13 @@ describe('consumer groups in an import and an export', () => {
     await cluster?.dispose();
   });
 
-  async function run(args: readonly string[], url = node.url): Promise<Finished> {
+  async function run(args: readonly string[], url = node.url, exitCode = 0): Promise<Finished> {
     const finished = await shiplog([...args, '--url', url]);
-    expect(finished.code, finished.stderr).to.equal(0);
+    expect(finished.code, finished.stderr).to.equal(exitCode);
     return finished;
   }
-  const importFrom = (redisUrl: string, url?: string): Promise<Finished> =>
-    run(['import', redisUrl, '--collections', '--add-prefix', PREFIX], url);
+  const importFrom = (redisUrl: string, url?: string, exitCode?: number): Promise<Finished> =>
+    run(['import', redisUrl, '--collections', '--add-prefix', PREFIX], url, exitCode);
 
   async function addStream(client: Redis, key: string, length: number): Promise<void> {
     await client.eval(FILL, 1, key, length);
@@ -127,7 +127,7 @@ describe('consumer groups in an import and an export', () => {
     await using link = await FaultyLink.to(node);
     const answer = { status: 200, body: JSON.stringify({ position: '1.c04d-1', lowestWriteLevel: 9 }) };
     link.answers = (request) => (request.startsWith('POST /mget?facts=true') ? answer : undefined);
-    const { stderr } = await importFrom(valkey.url, link.url);
+    const { stderr } = await importFrom(valkey.url, link.url, 5);
     expect(stderr).to.include('without their consumer groups: "jobs"\n').and.include('on all nodes');
     expect(await node.get(`${PREFIX}jobs`)).to.include('"lastId":"9-0"');
   });
@@ -136,7 +136,9 @@ describe('consumer groups in an import and an export', () => {
     const key = 'no room for pages'.padEnd(1_000, '.');
     await addStream(valkey.client, key, 12);
     const flags = ['--collections', '--add-prefix', PREFIX, '--collection-size', '1KiB'];
-    expect((await run(['import', valkey.url, ...flags])).stderr).to.include('With its pending entries');
+    expect((await run(['import', valkey.url, ...flags], node.url, 5)).stderr).to.include(
+      'With its pending entries',
+    );
     expect(await node.get(PREFIX + key)).to.include('"lastId":"12-0"');
   });
 
@@ -144,7 +146,7 @@ describe('consumer groups in an import and an export', () => {
     const keys = Array.from({ length: 7 }, (_, index) => `jobs ${index}`);
     for (const key of keys) await addStream(valkey.client, key, 9);
     await valkey.client.acl('SETUSER', 'narrow', 'on', '>word', '~*', '+@read', '-xpending');
-    const { stderr } = await importFrom(valkey.url.replace('//', '//narrow:word@'));
+    const { stderr } = await importFrom(valkey.url.replace('//', '//narrow:word@'), node.url, 5);
     const named = /copied without their consumer groups: (.*)/.exec(stderr)![1]!;
     expect(JSON.parse(`[${named}]`)).to.have.members(keys);
     expect(stderr).to.include('XINFO and XPENDING').and.include('7 keys are');
