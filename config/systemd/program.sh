@@ -194,18 +194,23 @@ install_program() {
   [ -e $command_link ] || ln -sf $program $command_link
 }
 
-# The clients of a gateway whose unit has no password must go on working. A node's script sees to that too, because the
-# gateway runs the node's new program from its next start.
+# Before a gateway first gets the unit with a password, this function keeps the access that its clients expect. A node's
+# script calls it too, because an installed gateway runs the node's new program from its next start.
 keep_gateway_access() {
-  [ -e $units/shiplog-redis.service ] && [ ! -e $no_password ] || return 0
-  if grep -q PASSWORD_FLAGS $units/shiplog-redis.service; then return; fi
+  if [ -e $no_password ] || grep -qs PASSWORD_FLAGS $units/shiplog-redis.service; then return; fi
+  own_access='^[^#;]*--(password-file[ =]|socket[ =]|no-password)'
+  if grep -qsE "$own_access" "${no_password%/*}"/*.conf redis.env /etc/shiplog-client/redis.env; then
+    variables=PASSWORD_FLAGS=
+  elif [ -e $units/shiplog-redis.service ]; then
+    # Earlier releases ignore the variable, but would refuse --no-password.
+    variables='PASSWORD_FLAGS= SHIPLOG_NO_PASSWORD=true'
+  else
+    return 0
+  fi
   back_up $no_password
   {
     echo '# This gateway was installed without the password in /etc/shiplog-client. Remove this file to require it.'
-    printf '[Service]\nEnvironment=PASSWORD_FLAGS=\n'
-    # Earlier releases ignore the variable, but would refuse --no-password.
-    grep -qsE '^[^#;]*--(password-file|socket)[ =]' "${no_password%/*}"/*.conf /etc/shiplog-client/redis.env ||
-      echo Environment=SHIPLOG_NO_PASSWORD=true
+    printf '[Service]\nEnvironment=%s\n' "$variables"
   } >"$stage/no-password"
   install_file "$stage/no-password" $no_password -m 644
 }

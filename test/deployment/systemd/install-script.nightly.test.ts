@@ -467,7 +467,7 @@ describe('the install scripts', () => {
       it('leaves an installed gateway without a password, and says how to close it until that is done', async () => {
         await installWithoutPassword();
         expect(install('active', [], 'client').stderr).to.include(`rm /${NO_PASSWORD}`);
-        expect(read(NO_PASSWORD)).to.include('PASSWORD_FLAGS=\nEnvironment=SHIPLOG_NO_PASSWORD=true\n');
+        expect(read(NO_PASSWORD)).to.include('PASSWORD_FLAGS= SHIPLOG_NO_PASSWORD=true\n');
         rmSync(onMachine(NO_PASSWORD));
         await give('1.2.0', GATEWAY);
         expect(install('active', [], 'client').stderr).not.to.include('has no password');
@@ -487,6 +487,12 @@ describe('the install scripts', () => {
         expect(read(NO_PASSWORD))
           .to.match(/^Environment=PASSWORD_FLAGS=\n$/m)
           .and.not.include('NO_PASSWORD');
+      });
+
+      it('adds no second password to a new gateway that has one of its own', () => {
+        moveToOtherPort('--password-file /etc/own');
+        expect(install('active', [], 'client').status).to.equal(0);
+        expect(read(NO_PASSWORD)).to.match(/^Environment=PASSWORD_FLAGS=$/m);
       });
 
       it('leaves nothing if the port is taken', () => {

@@ -65,7 +65,7 @@ export class Deployment {
         JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...settings }, null, 2),
       );
     }
-    appendFileSync(join(folder, 'client/redis.env'), `GATEWAY_FLAGS=${GATEWAY_FLAGS}\nPASSWORD_FLAGS=\n`);
+    appendFileSync(join(folder, 'client/redis.env'), `GATEWAY_FLAGS=${GATEWAY_FLAGS}\n`);
 
     await Promise.all(nodes.map((node) => node.install(node.name, 'install.sh')));
     await this.untilReady();
