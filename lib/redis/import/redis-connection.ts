@@ -31,7 +31,7 @@ export type RedisCommand =
   | readonly ['DBSIZE' | 'PING']
   | readonly ['HELLO', '2' | '3']
   | readonly ['CONFIG', 'GET', 'notify-keyspace-events']
-  | readonly ['INFO', 'keyspace' | 'memory' | 'replication' | 'all']
+  | readonly ['INFO', 'keyspace' | 'memory' | 'replication' | 'stats' | 'all']
   | readonly ['CLUSTER', 'SLOTS' | 'NODES']
   | readonly ['CLIENT', 'NO-TOUCH', 'ON']
   | readonly ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', Bytes];
