@@ -14,6 +14,9 @@ const RETRY_MS = 100;
  * the primary is too busy to send its state in time. The replica then tries a failover, and gets no vote.
  */
 const REFUSED_UNDER_LOAD = /wait until it has caught up|is the primary of epoch/;
+/** Under load, a replica may have dropped out of step just before the primary died. Only force helps then. */
+const OUT_OF_STEP = /was not in step when it last heard/;
+const FORCE = ['--force', '--accept-loss', 'unknown'];
 
 /** The last line of what a promotion says. */
 export type PromotionEnd =
@@ -35,6 +38,8 @@ export interface Promoted {
   readonly end: PromotionEnd & { readonly type: 'promoted' };
   /** Those that came before it. */
   readonly refusals: readonly (PromotionEnd & { readonly type: 'refused' })[];
+  /** True if no replica was in step when the primary died. */
+  readonly isForced: boolean;
 }
 
 /** @throws Error where there is no end in it, or something else after it. */
@@ -55,11 +60,15 @@ export function readPromotion(lines: string): PromotionEnd {
  * `bin/promote URL --yes --json`.
  * @throws Error where it does not say how it ended.
  */
-export function runPromote(url: string, environment: NodeJS.ProcessEnv): Promise<PromotionEnd> {
+export function runPromote(
+  url: string,
+  environment: NodeJS.ProcessEnv,
+  flags: readonly string[] = [],
+): Promise<PromotionEnd> {
   return new Promise((resolve, reject) => {
     execFile(
       PROMOTE,
-      [url, '--yes', '--json'],
+      [url, '--yes', '--json', ...flags],
       { timeout: PROMOTE_TIMEOUT_MS, env: environment },
       (error, stdout, stderr) => {
         try {
@@ -114,8 +123,9 @@ export async function promoteFurthest(firstUrl: string, environment: NodeJS.Proc
   const refusals: (PromotionEnd & { readonly type: 'refused' })[] = [];
   let url = firstUrl;
   for (;;) {
-    const end = await runPromote(url, environment);
-    if (end.type === 'promoted') return { end, refusals };
+    const isForced = OUT_OF_STEP.test(refusals.at(-1)?.message ?? '');
+    const end = await runPromote(url, environment, isForced ? FORCE : []);
+    if (end.type === 'promoted') return { end, refusals, isForced };
     refusals.push(end);
     if (performance.now() > deadlineMs) {
       throw new Error(

@@ -123,11 +123,12 @@ class Failovers {
   }
 
   /** What was struck has to have been the primary, and another one has to have taken its place. */
-  #requireFailover(round: number, { end, refusals }: Promoted): void {
+  #requireFailover(round: number, { end, refusals, isForced }: Promoted): void {
     for (const { code, betterUrl } of refusals) {
       this.refusals.add(betterUrl === null ? code : `${code}, with a better node`);
     }
-    if (end.kind !== 'failover' || end.lost !== null) {
+    if (isForced) this.refusals.add('out of step, so forced');
+    if (!isForced && (end.kind !== 'failover' || end.lost !== null)) {
       throw new Error(
         `round ${round}: expected a failover that gives up nothing, got ${JSON.stringify(end)}`,
       );
