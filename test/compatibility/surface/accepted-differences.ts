@@ -27,4 +27,8 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     difference: 'lost: values.antiAffinity defaults to "preferred"',
     reason: 'A new install requires separate machines. An upgrade keeps the installed rule.',
   },
+  {
+    difference: 'lost: values.tls is secretReference',
+    reason: 'The value keeps `existingSecret`, and has gained `enabled`.',
+  },
 ];
