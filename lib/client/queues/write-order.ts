@@ -12,7 +12,7 @@ import { type Deadline, waitForWrite } from '../time/deadline.ts';
 export interface Turn {
   /** A later turn has a higher number. */
   readonly number: number;
-  readonly keys: string[];
+  keyCount: number;
   readonly ended: Promise<void>;
   readonly resolveEnded: () => void;
   /** This is undefined once the turn is over. */
@@ -25,11 +25,16 @@ export interface OrderedKeys {
   readonly checked?: readonly string[];
 }
 
+/** The keys of turns that are over are dropped in bulk, which costs less than deleting each. */
+const STALE_KEYS_MIN = 10_000;
+
 export class WriteOrder {
   readonly #latest = new Map<string, Turn>();
   /** The deletions of ranges, oldest first. */
   readonly #ranges = new Map<Turn, KeysRange>();
   #turnCount = 0;
+  /** Counts the keys of the turns that are not over. */
+  #keyCount = 0;
 
   /** Sends a request of its own in its turn. @throws ShiplogError `timeout` if the turn does not come in time. */
   run<Result>(
@@ -59,6 +64,7 @@ export class WriteOrder {
   /** Returns the turn for which a new write of the key has to wait. */
   latestOf(key: string): Turn | undefined {
     let latest = this.#latest.get(key);
+    if (latest?.earlier === undefined) latest = undefined;
     if (this.#ranges.size === 0) return latest;
     for (const [turn, range] of this.#ranges) {
       if (turn.number > (latest?.number ?? 0) && isIn(range, key)) latest = turn;
@@ -71,13 +77,14 @@ export class WriteOrder {
     // The client also runs on Node.js 20, which lacks `Promise.withResolvers`.
     let resolveEnded!: () => void;
     const ended = new Promise<void>((resolve) => (resolveEnded = resolve));
-    return { number: this.#turnCount, keys: [], ended, resolveEnded, earlier };
+    return { number: this.#turnCount, keyCount: 0, ended, resolveEnded, earlier };
   }
 
   /** The turn must be the key's latest, or follow it. */
   add(key: string, turn: Turn): void {
     this.#latest.set(key, turn);
-    turn.keys.push(key);
+    turn.keyCount += 1;
+    this.#keyCount += 1;
   }
 
   /** Calling this again has no effect. */
@@ -87,7 +94,11 @@ export class WriteOrder {
       return void endOf(turn.earlier).then(() => this.end(turn));
     }
     turn.earlier = undefined;
-    for (const key of turn.keys) if (this.#latest.get(key) === turn) this.#latest.delete(key);
+    this.#keyCount -= turn.keyCount;
+    if (this.#keyCount === 0) this.#latest.clear();
+    else if (this.#latest.size > 2 * this.#keyCount + STALE_KEYS_MIN) {
+      for (const [key, { earlier }] of this.#latest) if (earlier === undefined) this.#latest.delete(key);
+    }
     this.#ranges.delete(turn);
     turn.resolveEnded();
   }
