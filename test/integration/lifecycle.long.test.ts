@@ -256,7 +256,7 @@ describe('bin/shiplog cluster', () => {
     const commands = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/cmdline`, 'utf8')));
     const replicaPid = pids[commands.findIndex((command) => command.includes('replica'))]!;
     process.kill(replicaPid, 'SIGKILL');
-    await eventually(() => output.includes('replica-1 ended (SIGKILL)'));
+    await eventually(() => output.includes('replica-1 has ended, and starts again'));
     expect(await get('/healthz')).to.contain('primary');
     expect(parent.exitCode).to.equal(null);
   });
