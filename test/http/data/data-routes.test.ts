@@ -184,7 +184,7 @@ describe('the data routes', () => {
     for (const name of ['ack', 'timeout']) {
       const problem = await problemOf(await server.fetch(`/get/k?${name}=1`), 400, 'unknown-parameter');
       expect(problem['detail']).to.equal(
-        `the parameter ${name} is for writes; reads take min, wait and read=step`,
+        `the parameter ${name} is for writes; reads take min, wait and read`,
       );
     }
     expect(await server.memory.keys()).to.deep.equal([]);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
+import { textWithFailure } from '../../support/read-to-break.ts';
 import { type Message, checkAnswer, checkRequest, mediaTypeOf } from './conformance.ts';
 import { DESCRIPTION, OPERATIONS, type Operation, queryNamesOf } from './description.ts';
 
@@ -314,7 +315,7 @@ describe('real answers and the OpenAPI description (slow)', function () {
       redirect: 'manual',
       ...(body !== '' && { body: Buffer.from(body, 'latin1') }),
     });
-    return { status: response.status, headers: response.headers, body: await response.text() };
+    return { status: response.status, headers: response.headers, body: await textWithFailure(response) };
   }
 
   /** Every route refuses an unknown `Expect` header, which `fetch` can't send. */
