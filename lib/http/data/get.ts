@@ -21,6 +21,7 @@ import { BINARY_TYPE, acceptsOnlyText } from '../request/media-type.ts';
 import { READ_PARAMETERS } from '../request/parameters.ts';
 import type { CallContext, DataCall, DataRequest } from './data-request.ts';
 import {
+  isFresh,
   isReplicated,
   mayReadNow,
   replicatedPosition,
@@ -49,7 +50,7 @@ function get(request: DataRequest, calls: CallContext): Answering {
     key,
   } = request;
   calls.noteKey(request, key);
-  if (!mayReadNow(node, asked)) return readAfter(untilShown(request, node, asked), request, calls, false);
+  if (!isFresh(node, asked)) return readAfter(untilShown(request, node, asked), request, calls, false);
   const cached = cachedRow(node.reads, key);
   if (cached !== undefined) return whenEverywhere(cached ?? undefined, request, calls, false);
   const text = textOf(key);
@@ -80,16 +81,22 @@ function whenEverywhere(
   calls: CallContext,
   hasTurn: boolean,
 ): Answering {
-  const filling = row === undefined && untilFillsShown(request, calls.node, () => [textOf(request.key)]);
+  const { node } = calls;
+  const { parameters } = request.head;
+  // Checking a lease reads two clocks. One check after the lookup does for the wait, and for the warning too.
+  const isInStep = node.step.doubt === undefined;
+  if (!isInStep && request.readIndex === undefined && !mayReadNow(node, parameters)) {
+    return readAfter(untilShown(request, node, parameters), request, calls, hasTurn);
+  }
+  const filling = row === undefined && untilFillsShown(request, node, () => [textOf(request.key)]);
   if (filling) return readAfter(filling, request, calls, false);
   // Take the position before any wait, so that it matches `row`. A watch from a later position would miss a
   // change during the wait.
-  const { node } = calls;
   const lsn = row?.position.lsn;
   const visible = isReplicated(request, node)
     ? node.reads.visiblePosition()
     : replicatedPosition(request, node, node.step.dependsOnLsn(lsn, request.key));
-  const waiting = untilEverywhere(request, node, lsn, request.key);
+  const waiting = untilEverywhere(request, node, lsn, request.key, isInStep);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();
   const kept =

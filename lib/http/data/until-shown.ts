@@ -105,6 +105,7 @@ async function whileConnected(client: Client, wait: (signal: AbortSignal) => Pro
  * Waits until all in-step nodes have applied the key's last write. Otherwise a client could read the new value
  * here, and then the old one on another node.
  * @param lsn the LSN of that write, or undefined if the key is missing.
+ * @param isInStep true if the caller has just seen that, in the same turn as the read.
  * @returns undefined if no wait is needed.
  * @throws ShiplogError `not-in-step` unless the read accepts old data, if this node can't find that out.
  */
@@ -113,11 +114,13 @@ export function untilEverywhere(
   node: ReadingNode,
   lsn: number | undefined,
   key: string | ByteRange,
+  isInStep = false,
 ): Promise<void> | undefined {
   const { parameters } = request.head;
   const waiting = node.step.untilEverywhere(lsn, key);
   if (mustBeCurrent(node, parameters)) {
-    const { doubt } = node.step;
+    const isSettled = isInStep && (lsn ?? Number.POSITIVE_INFINITY) <= node.step.minAppliedLsn;
+    const doubt = isSettled ? undefined : node.step.doubt;
     const needsPrimary = doubt !== undefined && node.step.mayBeStale;
     if (!needsPrimary) settleDoubt(request, request.earlierDoubt ?? doubt);
     if (!needsPrimary && waiting === undefined) return undefined;
