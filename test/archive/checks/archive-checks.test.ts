@@ -238,7 +238,8 @@ describe("the archive's checks", () => {
       a.losePower();
       await restart(b);
       await cluster.clock.advance(4_000);
-      await cluster.promote(b);
+      // A replica that has restarted can't tell what the primary acknowledged meanwhile.
+      await cluster.promote(b, { force: true, acceptLoss: 'unknown' });
       await expectToWaitForMount(b);
     });
 

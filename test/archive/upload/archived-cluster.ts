@@ -1,6 +1,7 @@
 /** A memory cluster with an archive, and the questions that tests ask about it. */
 import { expect } from 'chai';
 import type { ArchiveOptions } from '../../../lib/archive/archive-options.ts';
+import type { PromoteOptions } from '../../../lib/protocol/promotion-document.ts';
 import { ArchiveReader } from '../../../lib/archive/archive-reader.ts';
 import type { Catalog } from '../../../lib/archive/catalog.ts';
 import { findCatalog } from '../../../lib/archive/load-catalog.ts';
@@ -52,9 +53,9 @@ export class ArchivedCluster extends ArbitratedCluster {
     return this.until(() => endOf(replica) === endOf(primary));
   }
 
-  promote(machine: Machine, { force } = { force: false }): Promise<void> {
+  promote(machine: Machine, given: Partial<PromoteOptions> = {}): Promise<void> {
     const promoting = async (): Promise<void> => {
-      const options = { force, acceptLoss: null, isDryRun: false };
+      const options = { force: false, acceptLoss: null, isDryRun: false, ...given };
       for await (const event of machine.node.admin.promote(options)) {
         if (event.type === 'refused') throw new Error(event.message);
       }

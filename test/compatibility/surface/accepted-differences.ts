@@ -31,4 +31,8 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     difference: 'lost: values.tls is secretReference',
     reason: 'The value keeps `existingSecret`, and has gained `enabled`.',
   },
+  {
+    difference: 'new: values.tls requires known members',
+    reason: 'It did so as a `secretReference` too.',
+  },
 ];
