@@ -40,6 +40,8 @@ export interface LeasedReadsApi {
     lsn: number | undefined,
     key: string | ByteRange,
   ): Promise<StepDoubt | undefined> | undefined;
+  /** The LSN that all nodes in step have applied. It is -1 if unknown, and Infinity if there is no other node. */
+  readonly minAppliedLsn: number;
   /** The LSN through which no automatic failover discards the log. It is Infinity without an arbiter. */
   readonly replicatedLsn: number;
   /**
