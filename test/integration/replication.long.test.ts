@@ -216,7 +216,7 @@ describe('replication between processes', () => {
     );
     await primary.fill(20, { prefix: 'more' });
     await replica.caughtUpWith(primary);
-    await eventually(async () => (await clone.get('more19')) === '19', 20_000);
+    await eventually(async () => (await clone.request('GET', '/get/more19?read=any')).body === '19', 20_000);
     expect((await primary.status()).followers).to.have.length(2);
   });
 

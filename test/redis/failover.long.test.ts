@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { TestCluster, eventually } from '../support/cluster.ts';
+import { TestCluster, eventually, pause } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
 import { djangoPython, outputOf, spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
@@ -21,6 +21,9 @@ const RELEASE = `
   redis.pcall('select', 2)
   return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])`;
 
+/** The clients of a database rest once they have had this many more turns than those of another. */
+const LEAD_MAX = 2;
+
 describe('three gateways', () => {
   it('give a lock to one client of any database at a time, also during a failover', async () => {
     await using resources = new AsyncDisposableStack();
@@ -36,6 +39,11 @@ describe('three gateways', () => {
       const name = `${port}/${database}`;
       await wire.call('select', String(database));
       while (!stopping.signal.aborted) {
+        // The lock is not fair. On a slow machine, the clients that need no change of database would always win.
+        if (turnCounts[database]! > Math.min(...turnCounts) + LEAD_MAX) {
+          await pause(5);
+          continue;
+        }
         const reply = await wire.call('eval', ACQUIRE, '1', 'lock', name);
         if (reply === '$-1') continue;
         expect([reply, holder]).to.deep.equal(['+OK', undefined]);
