@@ -152,18 +152,19 @@ describe('HAProxy with config/haproxy.cfg', function () {
     expect(await (await fetch(`${haproxy.url}/get/key`)).text()).to.equal('value');
   });
 
-  it('lets replicas that are behind go on answering reads while there is no primary', async () => {
+  it('lets replicas that are behind answer only reads with read=any while there is no primary', async () => {
     await one.set('key', 'value');
     await two.caughtUpWith(one);
     await one.kill();
     // Without a primary the replica does not know any more that it has everything.
     await eventually(async () => !(await haproxy.countsOf('replicas'))['node2']!.isUp);
     const answers = await Promise.all([
-      fetch(`${haproxy.url}/get/key`),
-      fetch(`${haproxy.url}/mget`, { method: 'POST', body: '{"keys":["key"]}' }),
+      fetch(`${haproxy.url}/get/key?read=any`),
+      fetch(`${haproxy.url}/mget?read=any`, { method: 'POST', body: '{"keys":["key"]}' }),
       fetch(`${haproxy.url}/import?id=x`),
+      fetch(`${haproxy.url}/get/key?wait=100ms`),
     ]);
-    expect(answers.map(({ status }) => status)).to.deep.equal([200, 200, 503]);
+    expect(answers.map(({ status }) => status)).to.deep.equal([200, 200, 503, 503]);
     expect(await answers[0].text()).to.equal('value');
   });
 
@@ -194,7 +195,7 @@ describe('HAProxy with config/haproxy.cfg', function () {
     const answer = await fetch(`${haproxy.url}/set/key`, { method: 'POST', body: 'value' });
     await answer.text();
     expect(answer.status).to.equal(503);
-    expect(await two.get('key')).to.equal(undefined);
+    expect((await two.request('GET', '/get/key?read=any')).status).to.equal(404);
   });
 
   it('refuses the calls that promote, forget, fetch logs or ask peers', async () => {

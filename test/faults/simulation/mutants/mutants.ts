@@ -307,6 +307,12 @@ export const MUTANTS: readonly Mutant[] = [
         from: '  if (announcedLsn > own.end.lsn) {\n',
         to: '  if (announcedLsn > own.end.lsn && own.history.current === undefined) {\n',
       },
+      // A replica that lags has mostly lost touch too, for which it would still be refused.
+      {
+        file: 'cluster/promotion/promotion-plan.ts',
+        from: 'if (mayHaveGoneOnAlone(facts) && lastInStepMs(facts) === undefined) {',
+        to: 'if (mayHaveGoneOnAlone(facts) && own.history.current === undefined) {',
+      },
     ],
     plan: {
       ...SPLITS,
