@@ -95,7 +95,7 @@ export const CACHE_LEASE_MUTANTS: readonly Mutant[] = [
     'a primary hands over while a gateway has a lease',
     { file: GRANTER, from: 'leftMs > 0;', to: 'false;' },
     { ...CALM, actionMs: 2_000, actions: [['promote', 1]] },
-    6,
+    80,
   ),
   mutantOf(
     'no-invalidation-without-a-lease',
