@@ -23,6 +23,13 @@ import {
   WATCHED_KEYS,
 } from './plans.ts';
 
+/** A replica that lacks a write has mostly lost touch too. The refusal of its promotion would hide the loss. */
+const PROMOTES_WITHOUT_CONTACT = {
+  file: 'cluster/promotion/promotion-plan.ts',
+  from: 'if (mayHaveGoneOnAlone(facts) && lastInStepMs(facts) === undefined) {',
+  to: 'if (mayHaveGoneOnAlone(facts) && own.history.current === undefined) {',
+};
+
 /** In place of the thousand and more of a plan, where a mutant shows itself sooner. */
 const FEW = 400;
 
@@ -52,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: '    if (bytes.buffer === this.#lastChunk) return;',
         to: '    this.confirmations.received = frame.header.firstLsn + frame.header.operationCount - 1; this.confirmations.confirm();\n    if (bytes.buffer === this.#lastChunk) return;',
       },
+      PROMOTES_WITHOUT_CONTACT,
     ],
     plan: {
       ...POWER_CUTS,
@@ -307,12 +315,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: '  if (announcedLsn > own.end.lsn) {\n',
         to: '  if (announcedLsn > own.end.lsn && own.history.current === undefined) {\n',
       },
-      // A replica that lags has mostly lost touch too, for which it would still be refused.
-      {
-        file: 'cluster/promotion/promotion-plan.ts',
-        from: 'if (mayHaveGoneOnAlone(facts) && lastInStepMs(facts) === undefined) {',
-        to: 'if (mayHaveGoneOnAlone(facts) && own.history.current === undefined) {',
-      },
+      PROMOTES_WITHOUT_CONTACT,
     ],
     plan: {
       ...SPLITS,
@@ -692,7 +695,7 @@ export const MUTANTS: readonly Mutant[] = [
         ['promote-when-dead', 1],
       ],
     },
-    caughtAt: 19,
+    caughtAt: 6,
   },
   {
     name: 'min-ignored',
