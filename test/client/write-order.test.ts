@@ -126,14 +126,19 @@ describe("the order of a client's writes", () => {
   });
 
   it('holds when a request is split because of one wrong call', async () => {
+    const sendWhole = holdNext();
     const writes = [
       db.set('k', 'old'),
       db.set('a', 'v'),
       db.set('k', 'new'),
       rejectionOf(db.set('b', 'v', { ttl: 'soon' })),
     ];
-    await until(() => sent.length === 1);
-    await race(() => writes);
+    await until(() => delay === undefined);
+    expect(sent).to.deep.equal(['/batch']);
+    await race(() => {
+      sendWhole();
+      return writes;
+    });
     expect(await db.get('k')).to.equal('new');
   });
 
