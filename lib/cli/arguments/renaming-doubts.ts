@@ -1,5 +1,5 @@
 /** Finds the slips in `--strip-prefix` and `--add-prefix` that give keys other names than the user expects. */
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 
 const ENDS_IN_WORD = /[\p{L}\p{N}]$/u;
 const GATEWAY_DATABASE = /^redis\/\d+\//;

@@ -22,7 +22,7 @@ import {
   commandLine,
   commandLineWithKey,
   flagsOf,
-} from '../../tools/command-line.ts';
+} from '../../env/observe/command-line.ts';
 
 interface EditOptions extends ClientFiles {
   readonly url?: string;

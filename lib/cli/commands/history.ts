@@ -20,7 +20,12 @@ import type { CommandContext } from '../command-context.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
-import { type ClientFiles, commandLine, commandLineWithKey, flagsOf } from '../../tools/command-line.ts';
+import {
+  type ClientFiles,
+  commandLine,
+  commandLineWithKey,
+  flagsOf,
+} from '../../env/observe/command-line.ts';
 import { previewValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';

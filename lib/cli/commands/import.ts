@@ -37,7 +37,7 @@ import type { RedisImportOptions } from '../redis/redis-import.ts';
 import { noticeSlowdown } from '../../tools/import/sort/notice-slowdown.ts';
 import { scratchDirectoryOf } from '../../tools/import/sort/scratch-sort.ts';
 import { SortedLines } from '../../tools/import/sort/sorted-lines.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../../tools/command-line.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../../env/observe/command-line.ts';
 
 interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
   readonly format?: NamedFormat;

@@ -10,7 +10,7 @@ import { integerIn, parseMin, parseText, withNodeOptions } from '../arguments/co
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
-import type { ClientFiles } from '../../tools/command-line.ts';
+import type { ClientFiles } from '../../env/observe/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { writeResults } from '../terminal/write-results.ts';
 import { undoCommand } from '../undo/undo-command.ts';

@@ -24,7 +24,7 @@ import type { CommandContext } from '../command-context.ts';
 import { parseNode, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf, defaultUrl } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../../tools/withheld-token.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../../tools/command-line.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../../env/observe/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 import type { StepBar } from '../terminal/step-bar.ts';

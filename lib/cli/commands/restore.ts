@@ -34,7 +34,7 @@ import {
 import type { CommandContext } from '../command-context.ts';
 import { directoryParser } from '../arguments/directory-argument.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
 
 interface RestoreFlags extends KeyFileFlag {

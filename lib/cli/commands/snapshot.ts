@@ -31,7 +31,7 @@ import {
 import { resolveList } from '../connection/named-nodes.ts';
 import { clientOf, connectionOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { checkOutput } from '../files/output-file.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../../base/readable-units.ts';

@@ -10,7 +10,7 @@ import {
   showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
-import { type ClientFiles, commandLine } from '../../tools/command-line.ts';
+import { type ClientFiles, commandLine } from '../../env/observe/command-line.ts';
 import { canAsk } from '../terminal/question.ts';
 import { UndoRun } from '../undo/undo-run.ts';
 

@@ -7,7 +7,7 @@ import type { BoundStatus } from '../../protocol/eviction-bound.ts';
 import type { CommandContext } from '../command-context.ts';
 import { clientOf, connectionOf } from './node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
-import type { ClientFiles } from '../../tools/command-line.ts';
+import type { ClientFiles } from '../../env/observe/command-line.ts';
 import { undoCommand } from '../undo/undo-command.ts';
 import { BoundedImports } from '../../tools/import/bounded-imports.ts';
 import { ImportedKeys } from '../../tools/import/imported-keys.ts';

@@ -9,7 +9,7 @@ import { linesOfKeyFile, newArchiveKey, parseArchiveKeys } from '../../archive/e
 import { ShiplogError } from '../../base/errors.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { type EncryptionStatus, PLAIN } from '../../protocol/archive-document.ts';
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { type ClusterDescription, readDescription } from '../../tools/installer/cluster-description.ts';
 import { FolderEditor, type FolderPlace } from '../../tools/installer/folder-editor.ts';
 import { urlOfMachine } from '../../tools/installer/machine.ts';

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { IS_CHECKOUT } from '../../base/installation.ts';
 import type { CommandContext } from '../command-context.ts';
-import { commandLine, flagsOf } from '../../tools/command-line.ts';
+import { commandLine, flagsOf } from '../../env/observe/command-line.ts';
 import { type ClusterDescription, machinesOf } from '../../tools/installer/cluster-description.ts';
 import { type Machine, bracketed, urlOfMachine } from '../../tools/installer/machine.ts';
 

@@ -24,7 +24,7 @@ import { type RedisAddress, nameOf, parseRedisUrl } from '../../redis/import/red
 import { RedisConnection, RedisError } from '../../redis/import/redis-connection.ts';
 import { codeOf, readTls } from './redis-import.ts';
 import { isInClusterMode } from '../../redis/import/redis-role.ts';
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { gatewayEntries } from '../../redis/export/gateway-entries.ts';
 import { RedisWriter } from '../../redis/export/redis-writer.ts';
 

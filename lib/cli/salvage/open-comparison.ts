@@ -4,7 +4,7 @@ import { parseText, urlsIn } from '../arguments/common-options.ts';
 import { type SalvageLocationOptions, collect } from './location-options.ts';
 import { clientOf, defaultUrl, firstToAsk } from '../connection/node-client.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
-import type { ClientFiles } from '../../tools/command-line.ts';
+import type { ClientFiles } from '../../env/observe/command-line.ts';
 import { SalvageComparison } from '../../tools/salvage/salvage-comparison.ts';
 import { OPERATION_CLASSES, type OperationClass } from '../../tools/salvage/salvage-classification.ts';
 import type { LocatedSalvage } from '../../tools/salvage/salvage-location.ts';

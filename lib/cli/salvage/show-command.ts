@@ -6,7 +6,7 @@ import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { URL_OPTION, withAccessOptions } from '../arguments/common-options.ts';
 import { addLocationOptions, salvageFilesOf } from './location-options.ts';
-import { commandLine, flagsOf } from '../../tools/command-line.ts';
+import { commandLine, flagsOf } from '../../env/observe/command-line.ts';
 import { describeValue } from '../terminal/describe-value.ts';
 import {
   type ClassifiedWrite,

@@ -2,7 +2,7 @@
 import { counted } from '../../base/counted.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { type ArchiveStatus, type EncryptionStatus, PLAIN } from '../../protocol/archive-document.ts';
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { readableBytes, readableDuration } from '../../base/readable-units.ts';
 import type { NodeAnswer } from './status-survey.ts';

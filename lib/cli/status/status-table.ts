@@ -3,7 +3,7 @@ import { COMMANDS } from '../../base/installation.ts';
 import { epochTagOf } from '../../protocol/position.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
-import { commandLine } from '../../tools/command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { remarksOnArchive } from './archive-remarks.ts';
 import { expectsFailover, remarksOnFailover } from './failover-remarks.ts';
 import { ClusterChecks } from './cluster-checks.ts';

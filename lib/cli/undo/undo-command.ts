@@ -2,7 +2,7 @@
 import type { UndoKeys } from '../../client/admin/past-calls.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../../tools/command-line.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../../env/observe/command-line.ts';
 
 export interface SuggestedUndo {
   readonly keys: UndoKeys;

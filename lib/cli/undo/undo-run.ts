@@ -15,7 +15,7 @@ import {
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
-import { type ClientFiles, commandLineWithKey, flagsOf } from '../../tools/command-line.ts';
+import { type ClientFiles, commandLineWithKey, flagsOf } from '../../env/observe/command-line.ts';
 import { isConfirmed } from '../terminal/question.ts';
 import { undoCommand } from './undo-command.ts';
 import {

@@ -6,7 +6,7 @@ import { emptyInput } from '../../services/import/import-lines.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
 import { type NamedFormat, importRecordLines } from './import-records.ts';
-import { commandLine } from '../command-line.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 
 export interface ImportSourceOptions {
   readonly bytes: AsyncIterable<Uint8Array>;

@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
-import { commandLine, commandLineWithKey } from '../../lib/tools/command-line.ts';
-import { printable } from '../../lib/env/observe/printable.ts';
-import { requires } from '../support/requires.ts';
+import { commandLine, commandLineWithKey } from '../../../lib/env/observe/command-line.ts';
+import { printable } from '../../../lib/env/observe/printable.ts';
+import { requires } from '../../support/requires.ts';
 
 describe('a suggested command', () => {
   it('gives the shell its words back, also after it was made printable', function () {

@@ -1,5 +1,5 @@
 /** Builds shell commands to suggest to the user. They are quoted, so that the user can paste them. */
-import { printable } from '../env/observe/printable.ts';
+import { printable } from './printable.ts';
 
 /** The credential flags of the current command, which a suggested command has to repeat. */
 export interface ClientFiles {
