@@ -86,8 +86,12 @@ export interface NodeStatus {
    * `GET /status?count=true` has this field.
    */
   readonly keyCount?: number | null;
+  /** The time since that count began. */
+  readonly keyCountAgeMs?: number | null;
   /** Only a monitor's token and a token with prefixes get this field. */
   readonly mayReadAllKeys?: false;
+  /** Only a token that may write no keys gets this field. */
+  readonly mayWrite?: false;
 }
 
 /**
@@ -96,7 +100,7 @@ export interface NodeStatus {
  */
 export interface LimitedStatus extends Omit<
   NodeStatus,
-  'archive' | 'bounds' | 'checks' | 'counts' | 'disk' | 'keyCount' | 'log'
+  'archive' | 'bounds' | 'checks' | 'counts' | 'disk' | 'keyCount' | 'keyCountAgeMs' | 'log'
 > {
   readonly token: { readonly name: string | null; readonly prefixes: readonly string[] };
 }

@@ -1,5 +1,6 @@
 /** The routes that report status, health and metrics to people, monitors and load balancers. */
 import { ShiplogError } from '../../base/errors.ts';
+import type { Scope } from '../../protocol/access-token.ts';
 import type { NodeRole, NodeStatus } from '../../protocol/status-document.ts';
 import type { NodeApi, Verdict } from '../../node/node-api.ts';
 import { limitedStatusOf } from '../access/limited-status.ts';
@@ -45,12 +46,16 @@ async function showStatus(ctx: HttpContext, { node: { report } }: RouteOptions):
     ? limitedStatusOf(await report.freshStatus(), grant)
     : await fullStatus(report, ctx);
   ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
-  const shown = !grant.isLimited && mayReadKeys(ctx) ? status : { ...status, mayReadAllKeys: false };
+  const shown = {
+    ...status,
+    ...((grant.isLimited || !hasScope(ctx, 'client-read')) && { mayReadAllKeys: false }),
+    ...(!hasScope(ctx, 'client-write') && { mayWrite: false }),
+  };
   ctx.body = `${JSON.stringify(shown, null, 2)}\n`;
 }
 
 async function showMetrics(ctx: HttpContext, { node: { report } }: RouteOptions): Promise<void> {
-  const { contentType, text } = await report.metricsText(mayReadKeys(ctx));
+  const { contentType, text } = await report.metricsText(hasScope(ctx, 'client-read'));
   ctx.set({ ...FRESH, 'Content-Type': contentType });
   ctx.body = text;
 }
@@ -60,7 +65,7 @@ async function fullStatus(report: Report, ctx: HttpContext): Promise<NodeStatus>
   // Unlike other routes, `/status` ignores whatever else its query holds, and callers may rely on that.
   if (new URLSearchParams(ctx.state.target.search).get('count') !== 'true') return report.freshStatus();
   const [status, keyCount] = await Promise.all([report.freshStatus(), report.keyCount()]);
-  return { ...status, keyCount };
+  return { ...status, ...keyCount };
 }
 
 /** A health check needs no token, because its caller may be unable to send one. It answers only yes or no. */
@@ -103,8 +108,8 @@ function roleVerdict(report: Report, wanted: NodeRole, verdict: Verdict): Verdic
 
 export const FRESH = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' } as const;
 
-function mayReadKeys({ state, req }: HttpContext): boolean {
-  return state.access().hasScope(req.headers.authorization, 'client-read');
+function hasScope({ state, req }: HttpContext, scope: Scope): boolean {
+  return state.access().hasScope(req.headers.authorization, scope);
 }
 
 function showText(ctx: HttpContext, status: number, text: string): void {

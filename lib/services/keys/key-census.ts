@@ -13,9 +13,15 @@ export class KeyCensus {
   count: number | null = null;
   readonly #clock: Clock;
   #dueMs = 0;
+  #countedMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /** The time since the last count began, or null if there is no count. */
+  get ageMs(): number | null {
+    return this.count === null ? null : Math.round(this.#clock.monotonicMs() - this.#countedMs);
   }
 
   /**
@@ -32,6 +38,7 @@ export class KeyCensus {
         ({ count }) => count,
         () => null,
       );
+    this.#countedMs = beganMs;
     this.#dueMs = beganMs + PAUSE_FACTOR * (this.#clock.monotonicMs() - beganMs);
   }
 }

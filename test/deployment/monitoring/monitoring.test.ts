@@ -30,9 +30,8 @@ describe('monitoring', () => {
     expect((await primary.status()).counts).to.include({ writes: 102 });
     await primary.request('GET', '/keys');
     await eventually(async () => (await valueOf('table_keys')) === 99);
-    expect(JSON.parse((await primary.request('GET', '/status?count=true')).body)).to.include({
-      keyCount: 99,
-    });
+    const counted = JSON.parse((await primary.request('GET', '/status?count=true')).body) as object;
+    expect(counted).to.include({ keyCount: 99 }).and.have.property('keyCountAgeMs').that.is.a('number');
     expect(await primary.status()).not.to.have.property('keyCount');
     expect((await primary.request('GET', '/status?t=1&t=2')).status).to.equal(200);
     expect(await valueOf('keys_expired_total')).to.equal(1);
