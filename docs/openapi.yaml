@@ -724,6 +724,10 @@ paths:
           in: query
           description: Only counts, and writes nothing.
           schema: { type: boolean }
+        - name: earlier-changes
+          in: query
+          description: Limits `lastChanges` to the changes that began up to `to`.
+          schema: { type: boolean }
         - name: key
           in: query
           description: Only this key.
@@ -791,7 +795,7 @@ paths:
       parameters:
         - name: count
           in: query
-          description: Adds `keyCount`, unless the token is limited to prefixes.
+          description: Adds `keyCount` and `keyCountAgeMs`, unless the token is limited to prefixes.
           schema: { type: boolean }
       responses:
         '200':
@@ -1582,6 +1586,13 @@ components:
           description: Only in `done`, if there is nothing to change. The last changes of the range, newest first.
           type: array
           items: { $ref: '#/components/schemas/RangeChange' }
+        earlierChanges:
+          description: Only in `done`, if there is nothing to change, and `lastChanges` does not reach as far back as an undo can go.
+          type: object
+          required: [count, position]
+          properties:
+            count: { type: integer, description: 'So many were found, but not listed. Older log may have more.' }
+            position: { $ref: '#/components/schemas/Position' }
         step: { $ref: '#/components/schemas/Doubt' }
         code: { $ref: '#/components/schemas/ErrorCode' }
         message: { type: string }
@@ -1602,7 +1613,7 @@ components:
             description: 'The key stays as it is, because it was written after `until`, or is a lock.',
           }
     RangeChange:
-      description: Writes of one type that followed each other closely. `key` and `time` are those of the first.
+      description: Writes of one type, either those of one range delete or undo, or writes that followed each other closely. `key` and `time` are those of the first.
       type: object
       required: [type, count, key, time, positionBefore, position]
       properties:
@@ -1715,6 +1726,8 @@ components:
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }
         keyCount: { type: [integer, 'null'], description: The number of keys. It may be minutes old. }
+        keyCountAgeMs: { type: [integer, 'null'], description: The age of `keyCount`. }
+        mayWrite: { type: boolean, description: It is false for a token that may write no keys. Other callers don't get it. }
         mayReadAllKeys: { type: boolean, description: It is false for a monitor's token or a token with prefixes. Other callers don't get it. }
         checks:
           description: The node's own checks. A token with prefixes does not get them.

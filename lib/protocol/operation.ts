@@ -8,7 +8,7 @@ export interface PutOperation {
   readonly value: Value;
   /** The key's deadline, in ms since 1970 of cluster time. Without one, the key never expires. */
   readonly expiresAtMs?: number;
-  /** 32 hex digits, which clients can't set. Only those of `KEPT_MARKS` have a meaning. */
+  /** 32 hex digits, which clients can't set. Only `KEPT_MARKS` and change ids (change-id.ts) have a meaning. */
   readonly requestId?: string;
 }
 
@@ -23,7 +23,7 @@ export interface RenewOperation extends Pick<PutOperation, 'key' | 'expiresAtMs'
 export interface DeleteOperation {
   readonly kind: 'delete';
   readonly key: string;
-  /** It is `NO_REQUEST` if the key has expired or was evicted. */
+  /** It is `NO_REQUEST` if the key has expired or was evicted. It may also be a change id. */
   readonly requestId?: string;
 }
 

@@ -43,7 +43,7 @@ export interface UndoSample {
   readonly old: SampledValue | null;
 }
 
-/** Writes of one type that followed each other closely, such as those of one import. */
+/** Writes of one type: those of one range delete or undo, or else writes that followed each other closely. */
 export interface RangeChange {
   readonly type: 'set' | 'delete';
   readonly count: number;
@@ -54,6 +54,19 @@ export interface RangeChange {
   /** An undo to this position, until `position`, takes the writes back. */
   readonly positionBefore: string;
   readonly position: string;
+}
+
+/** What an undo reports if it has nothing to change. */
+export interface LastChanges {
+  /** The last changes that were found in the range, newest first. */
+  readonly lastChanges?: readonly RangeChange[];
+  /** It is absent if `lastChanges` reaches as far back as an undo can go. */
+  readonly earlierChanges?: {
+    /** So many were found, but not listed. The log that was not searched may have more. */
+    readonly count: number;
+    /** A dry run with this position as `to` and `until`, and with `earlier-changes=true`, lists the next ones. */
+    readonly position: string;
+  };
 }
 
 export interface UndoReport {
@@ -87,12 +100,10 @@ export interface UndoProgress extends UndoReport {
   readonly keysFound: number;
 }
 
-export interface UndoDone extends UndoReport {
+export interface UndoDone extends UndoReport, LastChanges {
   readonly type: 'done';
   /** A few keys of each outcome except `unchanged`. */
   readonly samples: readonly UndoSample[];
-  /** If there is nothing to change, these are the last changes that were found in the range, newest first. */
-  readonly lastChanges?: readonly RangeChange[];
   /** Sentences for the user, such as one about job queues that change. It is absent if there are none. */
   readonly warnings?: readonly string[];
 }

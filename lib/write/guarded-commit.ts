@@ -10,6 +10,8 @@ import type { GroupCommit } from './group-commit.ts';
 export interface GuardedCommit extends Pick<Commit, 'quota' | 'walkedTree'> {
   /** The operations, each on a different key. */
   readonly operations: readonly DataOperation[];
+  /** The operations are logged with this id. See protocol/change-id.ts. */
+  readonly changeId?: string;
   /**
    * Checks the key once more, just before its operation is logged.
    * @param hasUnsyncedWrite tells of the group's earlier writes, which a read would miss.
@@ -26,7 +28,7 @@ export interface GuardedOutcome {
 
 export async function commitGuarded(
   queue: Pick<GroupCommit, 'execute'>,
-  { operations, shouldWrite, quota, walkedTree }: GuardedCommit,
+  { operations, changeId, shouldWrite, quota, walkedTree }: GuardedCommit,
 ): Promise<GuardedOutcome> {
   const guard: Guard = (operation, unsyncedWriteOf) =>
     !yieldsTo(operation, unsyncedWriteOf(operation.key)) &&
@@ -34,7 +36,9 @@ export async function commitGuarded(
   const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
     queue.execute({
       kind: 'operations',
-      operations: operations.map((operation) => ({ operation })),
+      operations: operations.map((operation) => ({
+        operation: changeId === undefined ? operation : { ...operation, requestId: changeId },
+      })),
       guard,
       isBatch: false,
       awaitsSync: true,

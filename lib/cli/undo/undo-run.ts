@@ -126,6 +126,8 @@ export class UndoRun {
     if (newest !== undefined) {
       terminal.note('The last changes there, each with the moment before it:');
       for (const change of lastChanges) terminal.note(printable(describeChange(change)));
+      const earlierCount = report.earlierChanges?.count ?? 0;
+      if (earlierCount > 0) terminal.note(`  and at least ${earlierCount} before them`);
       terminal.note(`To take the newest back: ${this.#command(newest.positionBefore, newest.position)}`);
     } else if (unchanged === 0) {
       // A repeated undo gets no such advice, because an earlier moment would take back too much.

@@ -28,7 +28,16 @@ import type { RequestHead } from '../data/request-head.ts';
 import { BulkRelay } from './bulk-relay.ts';
 import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
-const OWN_PARAMETERS = ['all', 'key', 'to', 'until', 'dry-run', 'progress', BYTES_PARAMETER];
+const OWN_PARAMETERS = [
+  'all',
+  'key',
+  'to',
+  'until',
+  'dry-run',
+  'earlier-changes',
+  'progress',
+  BYTES_PARAMETER,
+];
 
 export const UNDO: KoaRoute = {
   methods: ['POST'],
@@ -74,12 +83,12 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   if (!asked.isDryRun) logger.info('an undo is done', logFields());
   // The undo has succeeded, so a sample that the client can't read is no reason for an error.
   const samples = hasBase64 ? undo!.samples : undo!.samples.filter(hasOnlyText);
-  const { lastChanges, warnings } = undo!;
+  const { changes, warnings } = undo!;
   await progress.end({
     type: 'done',
     ...report(),
     samples,
-    ...(lastChanges.length > 0 && { lastChanges }),
+    ...changes,
     ...(warnings.length > 0 && { warnings }),
   });
 }
@@ -89,7 +98,14 @@ function undoRequestOf({ query, parameters: { durability } }: RequestHead): Omit
   const to = momentIn(query, 'to');
   if (to === undefined) throw new ShiplogError('bad-request', `to is missing, expected ${MOMENT_EXPECTED}`);
   refuseUnsynced(durability, 'an undo');
-  return { range, to, until: momentIn(query, 'until'), isDryRun: query.flag('dry-run'), durability };
+  return {
+    range,
+    to,
+    until: momentIn(query, 'until'),
+    isDryRun: query.flag('dry-run'),
+    listsEarlierChanges: query.flag('earlier-changes'),
+    durability,
+  };
 }
 
 function rangeIn(query: Query): KeyRange {

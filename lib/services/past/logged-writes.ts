@@ -35,6 +35,8 @@ export interface LoggedWrite {
   readonly wallMs: number;
   /** Decodes the row that the write leaves, or returns null for a delete. Call it only during the visit. */
   readonly row: () => LoggedRow | null;
+  /** Call it only during the visit. */
+  readonly requestId: () => string | undefined;
 }
 
 /** Visits the writes of a batch that lie within `span` and whose keys lie within `bounds`. */
@@ -52,13 +54,14 @@ export function visitWrites(
     if (!cursor.isPut) return null;
     return { value: cursor.readValue(), lsn, expiresAtMs: cursor.expiresAtMs };
   };
+  const requestId = (): string | undefined => cursor.requestId;
   for (; lsn <= span.throughLsn && cursor.next(); lsn += 1) {
     if (lsn <= span.afterLsn || !cursor.isData) continue;
     if (isKeyBelow(payload, cursor, bounds.low) || !isKeyBelow(payload, cursor, bounds.high)) continue;
     const key = payload.toString('utf8', cursor.keyStart, cursor.valueStart);
     const isDelete = !cursor.isPut && !cursor.isRenewal;
     const expiresAtMs = isDelete ? null : cursor.expiresAtMs;
-    visit({ key, lsn, isDelete, isExpiry: cursor.isExpiry, expiresAtMs, wallMs, row });
+    visit({ key, lsn, isDelete, isExpiry: cursor.isExpiry, expiresAtMs, wallMs, row, requestId });
   }
 }
 

@@ -3,7 +3,7 @@ import type { HistoryDone, HistoryEntry } from '../../protocol/history-document.
 import type { KeyRange } from '../../protocol/key-range.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { RangeChange, UndoCounts, UndoProgress, UndoSample } from '../../protocol/undo-document.ts';
+import type { LastChanges, UndoCounts, UndoProgress, UndoSample } from '../../protocol/undo-document.ts';
 import type { UnderQuota, WriteDurability } from '../write-api.ts';
 
 /** A request may give a moment as an age. The node then goes by the cluster's clock, not by the client's. */
@@ -34,6 +34,8 @@ export interface UndoRequest extends UnderQuota {
   /** Keys that are written after this moment stay as they are. Default: now. */
   readonly until: RequestedMoment | undefined;
   readonly isDryRun: boolean;
+  /** If true, the last changes are those that began up to `to`. */
+  readonly listsEarlierChanges?: boolean;
   readonly durability: WriteDurability;
   readonly signal: AbortSignal;
 }
@@ -49,7 +51,7 @@ export interface RunningUndo extends Pick<UndoProgress, 'phase' | 'operationsRea
   readonly locksKept: number;
   readonly warnings: readonly string[];
   readonly samples: readonly UndoSample[];
-  readonly lastChanges: readonly RangeChange[];
+  readonly changes: LastChanges;
 }
 
 export interface HistoryRequest {

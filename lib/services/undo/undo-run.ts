@@ -21,7 +21,7 @@ import { type KeyBounds, boundsOf, upperBoundOf } from '../../protocol/key-range
 import { PAGE_MARK, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import {
-  type RangeChange,
+  type LastChanges,
   type UndoCounts,
   type UndoSample,
   changedCount,
@@ -51,7 +51,7 @@ export class UndoRun implements RunningUndo {
   readonly until: Position;
   phase: RunningUndo['phase'] = 'reading';
   operationsRead = 0;
-  lastChanges: readonly RangeChange[] = [];
+  changes: LastChanges = {};
   readonly #dependencies: UndoDependencies;
   readonly #request: UndoRequest;
   readonly #base: PastSnapshot | undefined;
@@ -148,11 +148,11 @@ export class UndoRun implements RunningUndo {
     }
     if (changedCount(this.counts) > 0) return;
     this.phase = 'reading';
-    this.lastChanges = await findLastChanges(
-      this.#dependencies.past,
-      this.#request.range,
-      this.#base?.lsn ?? 0,
-    );
+    const { past } = this.#dependencies;
+    this.changes = await findLastChanges(past, this.#request.range, {
+      afterLsn: this.#base?.lsn ?? 0,
+      throughLsn: this.#request.listsEarlierChanges === true ? this.to.lsn : past.headLsn,
+    });
   }
 
   /** Undoes as much of the range as fits into memory, and returns where the rest begins. */

@@ -24,7 +24,7 @@ export interface UndoWriterDependencies extends Omit<PageRestorerDependencies, '
   readonly bytesMax: number;
   readonly writes: Pick<
     WriteService,
-    'executeGuarded' | 'acknowledgeUnchanged' | 'holdPages' | 'hasFills' | 'untilFlushed'
+    'executeGuarded' | 'newChangeId' | 'acknowledgeUnchanged' | 'holdPages' | 'hasFills' | 'untilFlushed'
   >;
 }
 
@@ -62,6 +62,7 @@ export class UndoWriter {
   /** The large collections that this undo has finished, including their pages. */
   readonly #doneRoots = new Set<string>();
   /** The keys that were looked up since the last commit, and the length of their old and current values. */
+  #changeId: string | undefined;
   #batch = { keyCount: 0, length: 0 };
   #written: { readonly firstLsn: number; readonly lastLsn: number } | undefined;
 
@@ -206,7 +207,8 @@ export class UndoWriter {
   ): Promise<readonly DataOperation[]> {
     const { engine, clock, writes } = this.#dependencies;
     const { durability, quotaName, signal } = this.#request;
-    const guarded = { quotaName, operations, shouldWrite };
+    const changeId = (this.#changeId ??= writes.newChangeId(engine));
+    const guarded = { quotaName, operations, changeId, shouldWrite };
     signal.throwIfAborted();
     await engine.throttle.waitForBulk();
     const { written, endLsn } = await whileOverloaded(

@@ -81,6 +81,7 @@ const ROUTES: Readonly<Record<string, Route>> = {
       to: '1.c04d-42',
       until: '1.c04d-42',
       'dry-run': true,
+      'earlier-changes': true,
       bytes: 'base64',
       progress: false,
     },

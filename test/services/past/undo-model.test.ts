@@ -3,6 +3,7 @@
  * in an array and replays it from the start.
  */
 import { expect } from 'chai';
+import { isChangeId } from '../../../lib/protocol/change-id.ts';
 import type { RequestedMoment } from '../../../lib/services/past/past-api.ts';
 import { type KeyRange, rangeOfKey } from '../../../lib/protocol/key-range.ts';
 import { type DataOperation, isExpiry } from '../../../lib/protocol/operation.ts';
@@ -46,7 +47,13 @@ class Model {
           for (const [index, operation] of operationsOf(batch).entries()) {
             const lsn = batch.firstLsn + index;
             if (operation.kind !== 'put' && operation.kind !== 'delete') continue;
-            this.#log.set(lsn, { lsn, wallMs: batch.wallMs, operation });
+            // A change id is no part of a row.
+            const { requestId, ...plain } = operation;
+            this.#log.set(lsn, {
+              lsn,
+              wallMs: batch.wallMs,
+              operation: isChangeId(requestId) ? plain : operation,
+            });
           }
         }
       });

@@ -131,7 +131,7 @@ describe('an undo of a large collection', () => {
 
   it('leaves pages out of the last changes', async () => {
     const to = await start();
-    const { lastChanges } = await cluster.undo({ to });
+    const { lastChanges = [] } = (await cluster.undo({ to })).changes;
     expect(lastChanges.map(({ key, count }) => [key, count])).to.deep.equal([['k', 1]]);
   });
 
