@@ -86,6 +86,20 @@ describe('a script with more keys than a batch takes', () => {
     expect([await finish(reply), await incrementing]).to.deep.equal([':14', ':1']);
   });
 
+  it('resolves an abandoned write in another database before it locks the key', async () => {
+    const abandoned = await rig.sendAndHold('select 1\r\nset total late\r\n');
+    await rig.giveUp(abandoned);
+    rig.link.holds = undefined;
+    const script = `
+      for _, key in ipairs(ARGV) do redis.call('del', key) end
+      redis.call('select', 1)
+      return redis.call('set', 'total', 'script')`;
+    const reply = rig.wire.call('eval', script, '0', ...COUNTERS);
+    expect(await rig.clock.stepUntil(reply, 1)).to.equal('+OK');
+    await rig.link.deliver();
+    expect(await node.get(`${rig.prefix}1/total`)).to.equal('script');
+  });
+
   it('takes the expiry of a locked key for no conflict', async () => {
     await rig.wire.call(...COLLECT_CALL);
     await rig.wire.call('set', 'counter1', '1', 'px', '2000');
