@@ -134,6 +134,27 @@ describe('listing keys that SQLite does not have yet', () => {
     );
   });
 
+  it('handles few of many pending keys for a short page, whatever their order', async () => {
+    const count = 3 * OVERLAY_KEYS_MAX;
+    const keyAt = (index: number): string => String(index).padStart(5, '0');
+    const orders = [(at: number) => at, (at: number) => count - 1 - at, (at: number) => (at * 7_919) % count];
+    for (const [order, indexAt] of orders.entries()) {
+      const prefix = `${order}/`;
+      write(Array.from({ length: count }, (_, at) => put(prefix + keyAt(indexAt(at)), 'v')));
+      write([del(prefix + keyAt(0)), put(prefix + keyAt(count - 1), 'v', NOW_MS)]);
+      // Each search sorts one more run of the index.
+      for (let round = 0; round < 40; round += 1)
+        await listKeys(source, { prefix: '~', limit: 1, detail: 'key' });
+      for (const isReverse of [false, true]) {
+        const { entries, isLast } = await listKeys(source, { prefix, limit: 2, detail: 'key', isReverse });
+        const indexes = isReverse ? [count - 2, count - 3] : [1, 2];
+        expect(entries.map(({ key }) => key)).to.deep.equal(indexes.map((index) => prefix + keyAt(index)));
+        expect(isLast).to.equal(false);
+      }
+    }
+    expect(awaitedLsns).to.deep.equal([]);
+  });
+
   it('waits only for the older writes if the range has very many', async () => {
     putMany('a/', 2 * OVERLAY_KEYS_MAX);
     const lastLsn = log.lsn;

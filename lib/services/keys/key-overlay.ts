@@ -4,12 +4,14 @@
  *
  * The overlay has the last write of each key, as of `lsn`. SQLite's other rows in the range are the same at every
  * LSN from `storedLsnMin` through `lsn`. So both together show the range at exactly `lsn`.
+ * For a page, that holds only up to the page's end, so that a short page is cheap however many writes are pending.
  */
 import { MIB } from '../../base/limits.ts';
 import { type KeyBounds, type KeyDetail, foldedKey } from '../../protocol/key-range.ts';
 import { isPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import { summaryOf } from '../../protocol/value-summary.ts';
+import type { KeySearch } from '../../storage/table/pending-keys.ts';
 import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/scans.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 
@@ -29,6 +31,8 @@ export interface OverlayRequest {
   readonly bounds: KeyBounds;
   readonly pages: 'hidden' | undefined;
   readonly detail: KeyDetail;
+  /** Set if the listing needs only this many keys from one end of the range. */
+  readonly head?: { readonly count: number; readonly isReverse: boolean } | undefined;
 }
 
 export class KeyOverlay {
@@ -37,14 +41,16 @@ export class KeyOverlay {
   readonly storedLsnMin: number;
   /** The written and deleted keys. Their rows in SQLite must be left out. */
   readonly keys = new Set<string>();
-  readonly #puts: OverlayRow[] = [];
+  /** The rows that have not expired. */
+  readonly rows: OverlayRow[] = [];
 
-  constructor(table: VisibleTable, { bounds, pages, detail }: OverlayRequest) {
+  constructor(table: VisibleTable, { bounds, pages, detail, head }: OverlayRequest, nowMs = -Infinity) {
     this.lsn = table.visible.lsn;
     this.storedLsnMin = table.applied.lsn;
     const needsValues = detail === 'value' || detail === 'type';
+    const search = { ...bounds, isReverse: head?.isReverse ?? false };
     let valueBytes = 0;
-    for (const { key, lsn, operation, unsearchedLsn } of table.pendingWithin(bounds)) {
+    for (const { key, lsn, operation, unsearchedLsn } of table.pendingWithin(search)) {
       if (this.keys.has(key) || (pages === 'hidden' && isPageKey(key))) continue;
       if (needsValues) valueBytes += operation.end - operation.valueStart;
       if (this.keys.size === OVERLAY_KEYS_MAX || valueBytes > OVERLAY_VALUE_BYTES_MAX) {
@@ -52,38 +58,37 @@ export class KeyOverlay {
         return;
       }
       this.keys.add(key);
-      if (!operation.isPut) continue;
-      const value = needsValues ? operation.readValue() : '';
-      this.#puts.push({ key, lsn, expiresAtMs: operation.expiresAtMs, value });
+      const { isPut, expiresAtMs } = operation;
+      if (!isPut || (expiresAtMs ?? Infinity) <= nowMs) continue;
+      this.rows.push({ key, lsn, expiresAtMs, value: needsValues ? operation.readValue() : '' });
+      if (head !== undefined && this.rows.length === 2 * head.count) this.#narrow(search, head.count);
     }
   }
 
-  /** Returns the overlay's rows that have not expired. */
-  rowsAt(nowMs = -Infinity): readonly OverlayRow[] {
-    return this.#puts.filter(({ expiresAtMs }) => expiresAtMs === null || expiresAtMs > nowMs);
+  /** Keeps the first `count` rows, and ends the search there, because the listing can't reach any later key. */
+  #narrow(search: KeySearch, count: number): void {
+    const sorted = inListingOrder(this.rows, search.isReverse);
+    this.rows.splice(0, Infinity, ...sorted.slice(0, count));
+    search[search.isReverse ? 'low' : 'high'] = Buffer.from(this.rows.at(-1)!.key);
   }
 
   /** @param stored SQLite's answer to `request`, without `keys`. */
   mergedWith(stored: KeyPage, request: KeyPageRequest): KeyPage {
-    const { nowMs, prefix, delimiter, isReverse, limit, bytesMax, detail } = request;
-    const rows = this.rowsAt(nowMs);
-    if (rows.length === 0) return { ...stored, lsn: this.lsn };
-    const candidates = [
-      ...stored.entries.map((entry) => ({ bytes: Buffer.from(entry.key), entry: () => entry })),
-      ...rows.map((row) => {
-        const folded = foldedKey(row.key, prefix, delimiter);
-        const entry = (): ListedKey =>
-          folded === undefined ? entryOf(row, detail) : { key: folded, isFolded: true };
-        return { bytes: Buffer.from(folded ?? row.key), entry };
-      }),
-    ].sort((one, other) => (isReverse ? -1 : 1) * Buffer.compare(one.bytes, other.bytes));
+    const { prefix, delimiter, isReverse, limit, bytesMax, detail } = request;
+    if (this.rows.length === 0) return { ...stored, lsn: this.lsn };
+    const candidates = new Map<string, ListedKey>(stored.entries.map((entry) => [entry.key, entry]));
+    for (const row of this.rows) {
+      const folded = foldedKey(row.key, prefix, delimiter);
+      candidates.set(
+        folded ?? row.key,
+        folded === undefined ? entryOf(row, detail) : { key: folded, isFolded: true },
+      );
+    }
     // SQLite's next key is unknown, so nothing may follow the last one that it has returned.
     const lastKey = stored.isLast ? undefined : stored.entries.at(-1)!.key;
     const entries: ListedKey[] = [];
     let valueBytes = 0;
-    for (const candidate of candidates) {
-      const entry = candidate.entry();
-      if (entry.key === entries.at(-1)?.key) continue;
+    for (const entry of inListingOrder([...candidates.values()], isReverse)) {
       valueBytes += Buffer.byteLength(entry.value ?? '');
       if (entries.length === limit || (valueBytes > bytesMax && entries.length > 0)) {
         return { lsn: this.lsn, entries, isLast: false };
@@ -93,6 +98,16 @@ export class KeyOverlay {
     }
     return { lsn: this.lsn, entries, isLast: stored.isLast };
   }
+}
+
+function inListingOrder<Entry extends { readonly key: string }>(
+  entries: readonly Entry[],
+  isReverse: boolean,
+): Entry[] {
+  return entries
+    .map((entry) => ({ entry, bytes: Buffer.from(entry.key) }))
+    .sort((one, other) => (isReverse ? -1 : 1) * Buffer.compare(one.bytes, other.bytes))
+    .map(({ entry }) => entry);
 }
 
 function entryOf({ value, ...row }: OverlayRow, detail: KeyDetail): ListedKey {

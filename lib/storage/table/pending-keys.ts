@@ -6,7 +6,6 @@
  * sorted. Each search sorts one more run: a single search then stalls the node only briefly, and frequent
  * searches hardly depend on the size of the backlog.
  */
-import type { KeyBounds } from '../../protocol/key-range.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 
 const RUN_OPERATIONS = 1024;
@@ -17,6 +16,13 @@ interface Run {
   places: number[];
   operationCount: number;
   isSorted: boolean;
+}
+
+/** The bounds of a search. The caller may narrow them meanwhile, from the end at which its listing stops. */
+export interface KeySearch {
+  low: Uint8Array;
+  high: Uint8Array;
+  readonly isReverse: boolean;
 }
 
 export interface FoundKey {
@@ -32,19 +38,23 @@ export class PendingKeys {
   #indexedBytes = 0;
 
   /**
-   * Yields the keys of the puts and deletes within `bounds`, the newest run first. A key may come repeatedly.
+   * Yields the keys of the puts and deletes within the bounds, the newest run first. A key may come repeatedly.
    * @param bytes all operations of the buffer, which may only have grown since the last search.
    */
-  *within(bytes: Buffer, { low, high }: KeyBounds): Generator<FoundKey, void> {
+  *within(bytes: Buffer, search: KeySearch): Generator<FoundKey, void> {
     this.#indexRest(bytes);
     this.#sortOneRun(bytes);
     for (let index = this.#runs.length - 1; index >= 0; index -= 1) {
       const { places, operationCount, isSorted } = this.#runs[index]!;
-      const found = isSorted
-        ? places.slice(countBelow(bytes, places, low), countBelow(bytes, places, high))
-        : places.filter((place) => !isBelow(bytes, place, low) && isBelow(bytes, place, high));
       const unsearchedCount = index * RUN_OPERATIONS + operationCount;
-      for (const place of found) yield { start: startOf(place), end: endOf(place), unsearchedCount };
+      const first = isSorted ? countBelow(bytes, places, search.low) : 0;
+      const end = isSorted ? countBelow(bytes, places, search.high) : places.length;
+      for (let step = 0; step < end - first; step += 1) {
+        const place = places[search.isReverse ? end - 1 - step : first + step]!;
+        const isWithin = !isBelow(bytes, place, search.low) && isBelow(bytes, place, search.high);
+        if (isWithin) yield { start: startOf(place), end: endOf(place), unsearchedCount };
+        else if (isSorted) break;
+      }
     }
   }
 

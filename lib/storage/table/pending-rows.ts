@@ -13,13 +13,12 @@
  */
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { KIB } from '../../base/limits.ts';
-import type { KeyBounds } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor, decodeIdempotencyRecord } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { BUFFER_BYTES } from './apply-plan.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
-import { PendingKeys } from './pending-keys.ts';
+import { type KeySearch, PendingKeys } from './pending-keys.ts';
 import { RequestIdBitmap } from './request-id-bitmap.ts';
 
 const SLOT_WORDS = 3;
@@ -160,11 +159,11 @@ export class PendingRows {
     return this.#slots[slot + REFERENCE] === 0 ? undefined : this.#firstLsn + this.#slots[slot + LSN]!;
   }
 
-  /** Yields the last write of each key within `bounds`, unless it is at or before `afterLsn`. A key may come repeatedly. */
-  *within(bounds: KeyBounds, afterLsn: number): Generator<PendingWrite, void> {
+  /** Yields the last write of each key within the bounds, unless it is at or before `afterLsn`. A key may come repeatedly. */
+  *within(search: KeySearch, afterLsn: number): Generator<PendingWrite, void> {
     const bytes = this.#bytes.subarray(0, this.#length);
     this.#keys ??= new PendingKeys();
-    for (const { start, end, unsearchedCount } of this.#keys.within(bytes, bounds)) {
+    for (const { start, end, unsearchedCount } of this.#keys.within(bytes, search)) {
       const unsearchedLsn = this.#firstLsn + unsearchedCount - 1;
       if (unsearchedLsn <= afterLsn) return;
       const lsn = this.lsnOf(bytes, start, end, hashOfKey(bytes, start, end))!;
