@@ -322,7 +322,7 @@ describe('an access token that is limited to prefixes', () => {
     const logged = primary.stderr.match(/^\{.*\n/gm)!.map((line) => JSON.parse(line) as { message: string });
     const expected = {
       'a deletion of many keys begins': { token: 'shop', prefix: 'shop/old/' },
-      'a deletion of many keys is done': { token: 'shop', prefix: 'shop/old/', deleted: 1 },
+      'a deletion of many keys is done': { token: 'shop', prefix: 'shop/old/', keys: 1 },
       'an undo is done': { token: 'shop', prefix: 'shop/undone/' },
       'an import begins': { token: 'bank' },
       'an import is done': { token: 'bank', lines: 1 },

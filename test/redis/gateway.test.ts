@@ -115,12 +115,6 @@ describeOnBothPaths('the gateway', (path) => {
     it('takes the keys in the order of their rows, after the first page', async () => {
       expect((await flushAndListOrders()).join()).to.match(/^keys(,rows){3,4},keys$/);
     });
-
-    it('takes them in key order from a node of an older release', async () => {
-      rig.link.answers = (request) =>
-        request.includes('rows=') ? problem(400, 'unknown-parameter') : undefined;
-      expect((await flushAndListOrders()).join()).to.equal('keys,rows,keys,keys,keys');
-    });
   });
 
   describe('in a SCAN of several pages', () => {

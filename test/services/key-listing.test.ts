@@ -143,8 +143,9 @@ describe('listing keys that SQLite does not have yet', () => {
       write(Array.from({ length: count }, (_, at) => put(prefix + keyAt(indexAt(at)), 'v')));
       write([del(prefix + keyAt(0)), put(prefix + keyAt(count - 1), 'v', NOW_MS)]);
       // Each search sorts one more run of the index.
-      for (let round = 0; round < 40; round += 1)
+      for (let round = 0; round < 40; round += 1) {
         await listKeys(source, { prefix: '~', limit: 1, detail: 'key' });
+      }
       for (const isReverse of [false, true]) {
         const { entries, isLast } = await listKeys(source, { prefix, limit: 2, detail: 'key', isReverse });
         const indexes = isReverse ? [count - 2, count - 3] : [1, 2];

@@ -5,7 +5,7 @@ import { messageOf } from '../../base/errors.ts';
 
 /** Only a key's first part counts as its folder, and only if it is short. Any later part may be the secret. */
 const FOLDER = /^(?:redis\/\d{1,2}\/)?(?:[^/:]{0,15}[/:])?/;
-const FOLDERS = /^(?:[^/:]{0,15}[/:])*$/;
+const FOLDERS = /^(?:[^/:]{0,15}[/:])*/;
 const HASH_DIGITS = 8;
 const QUOTED = /"((?:[^"\\]|\\.)*)(?:"|$)/gs;
 const IN_PATH =
@@ -22,9 +22,14 @@ export function loggedRange(range: object): Record<string, string | undefined> {
   return Object.fromEntries(
     Object.entries(range).map(([name, key]: [string, string | undefined]) => [
       name,
-      key === undefined || (name === 'prefix' && FOLDERS.test(key)) ? key : loggedKey(key),
+      key === undefined || (name === 'prefix' && shortFoldersOf(key) === key) ? key : loggedKey(key),
     ]),
   );
+}
+
+/** Returns the longest prefix of a key that consists of short folders. */
+export function shortFoldersOf(key: string): string {
+  return FOLDERS.exec(key)![0];
 }
 
 /** Returns an error's message for the log. Messages have keys and values in double quotes, or in a request's path. */

@@ -11,6 +11,7 @@ const REQUEST_HEADERS = [
   'if-match',
   'if-none-match',
   'shiplog-fill',
+  'shiplog-flush',
   'shiplog-queue-role',
   'shiplog-declared-worker',
   'shiplog-discards',

@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { TransportError, type TransportResponse, readBody } from '../../env/network/transport.ts';
-import { callerOf } from '../access/caller.ts';
+import { FORWARDED_FOR_HEADER, callerOf } from '../access/caller.ts';
 import { STEP_HEADER } from '../answer/data-answer.ts';
 import { PROGRESS_PARAMETER, type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { WaitingRequest } from '../data/data-request.ts';
@@ -49,11 +49,6 @@ export class BulkRelay {
   /** Runs the bulk request on the primary, and answers the client. */
   async run(upload?: BulkUpload): Promise<void> {
     this.#signal.throwIfAborted();
-    // The primary's log has only this replica's address.
-    this.#options.logger.info('a write of many keys goes to the primary', {
-      ...callerOf(this.#ctx),
-      route: this.#request.head.route,
-    });
     let last: Progress;
     try {
       const response = await this.#send(upload?.chunks);
@@ -90,10 +85,12 @@ export class BulkRelay {
   #forward(body?: BulkUpload['chunks']): Promise<TransportResponse> {
     const { method, route, query, forwardedHeaders } = this.#request.head;
     const parameters = new URLSearchParams([...query].filter(([name]) => name !== PROGRESS_PARAMETER));
+    const { forwardedFor, client } = callerOf(this.#ctx);
+    const senders = [forwardedFor, client].filter(Boolean);
     return this.#options.node.routing.forwardBulkRequest(this.#primaryUrl, {
       method,
       target: `${route}?${parameters.toString()}`,
-      headers: forwardedHeaders,
+      headers: { ...forwardedHeaders, [FORWARDED_FOR_HEADER]: senders.join(', ') },
       signal: this.#signal,
       ...(body !== undefined && { body }),
     });

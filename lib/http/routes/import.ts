@@ -5,8 +5,11 @@
  * `"lines":500` means that the first 500 lines were stored, and no others. A client that misses the outcome
  * can get it from `GET /import?id=…`.
  */
+import { commonPrefix } from '../../base/common-prefix.ts';
 import { ShiplogError } from '../../base/errors.ts';
+import { isPageKey } from '../../protocol/pages.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { bulkChangeFields, shownPartOf } from '../../env/observe/bulk-change.ts';
 import { loggedMessage } from '../../env/observe/logged-key.ts';
 import { callerOf } from '../access/caller.ts';
 import type { Grant } from '../access/grant.ts';
@@ -78,7 +81,10 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   }
 
   const caller = callerOf(ctx);
-  if (announcesBody(ctx.req)) logger.info('an import begins', caller);
+  const positionBefore = formatPosition(node.reads.visiblePosition());
+  if (announcesBody(ctx.req)) logger.info('an import begins', { ...caller, positionBefore });
+  let prefix: string | undefined;
+  let keys = 0;
   const signal = streams.open(ctx.res);
   if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
   const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs() });
@@ -91,7 +97,11 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
     refusesEmpty,
     body,
     budget: requestBodies,
-    checkKey: (key) => grant.checkKey(key),
+    checkKey: (key) => {
+      grant.checkKey(key);
+      if (prefix === undefined || !key.startsWith(prefix)) prefix = commonPrefix(prefix ?? key, key);
+      if (!isPageKey(key)) keys += 1;
+    },
     onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }),
   });
   signal.addEventListener('abort', () =>
@@ -106,10 +116,11 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   body.stop(new Error('the import has ended'));
 
   const { durableLines: lines, position } = run;
+  const range = { prefix: shownPartOf(prefix ?? '', keys) };
   logger.info(failure === undefined ? 'an import is done' : 'an import broke off', {
     ...caller,
     lines,
-    position: formatPosition(position),
+    ...bulkChangeFields({ range, keys, positionBefore, position: formatPosition(position) }),
     ...(failure !== undefined && { reason: loggedMessage(failure.cause) }),
   });
   if (ctx.res.destroyed) throw new ClientGoneError();

@@ -2,8 +2,10 @@
  * `DELETE /keys` deletes all keys in a range, in many batches. The response streams the progress meanwhile.
  */
 import { publicErrorOf } from '../../base/errors.ts';
-import { formatPosition } from '../../protocol/position.ts';
-import { loggedMessage, loggedRange } from '../../env/observe/logged-key.ts';
+import { type Position, formatPosition } from '../../protocol/position.ts';
+import { bulkChangeFields } from '../../env/observe/bulk-change.ts';
+import { loggedMessage } from '../../env/observe/logged-key.ts';
+import type { LogFields } from '../../env/observe/logger.ts';
 import type { KeyRemoval } from '../../services/write-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { rangeInQuery } from '../access/prefix-rules.ts';
@@ -41,16 +43,18 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   if (route.kind === 'forward') return await new BulkRelay(ctx, request, route.primaryUrl, options).run();
 
   const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
-  const logFields = { ...callerOf(ctx), ...loggedRange(range) };
-  logger.info('a deletion of many keys begins', {
-    ...logFields,
-    positionBefore: formatPosition(node.reads.visiblePosition()),
-  });
+  const caller = callerOf(ctx);
+  const change = { range, positionBefore: formatPosition(node.reads.visiblePosition()) };
+  logger.info('a deletion of many keys begins', { ...caller, ...bulkChangeFields(change) });
   const signal = streams.open(ctx.res, { hasWrites: true });
   let removal: KeyRemoval = { deleted: 0, position: null };
   const document = (): Progress => ({
     deleted: removal.deleted,
     position: removal.position ?? node.reads.visiblePosition(),
+  });
+  const logFields = ({ deleted }: KeyRemoval, position: Position): LogFields => ({
+    ...caller,
+    ...bulkChangeFields({ ...change, keys: deleted, position: formatPosition(position) }),
   });
   try {
     for await (removal of node.writes.deleteKeys(range, durability)) {
@@ -58,15 +62,15 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
       progress.show(document());
     }
   } catch (error) {
+    // The batches that were in flight have ended, but `removal` lacks them.
     logger.info('a deletion of many keys broke off', {
-      ...logFields,
-      deleted: removal.deleted,
+      ...logFields(removal, node.reads.visiblePosition()),
       reason: loggedMessage(error),
     });
     if (ctx.res.destroyed) throw new ClientGoneError();
     const known = publicErrorOf(error);
     return await progress.fail(known, { ...known.extra, ...document() });
   }
-  logger.info('a deletion of many keys is done', { ...logFields, deleted: removal.deleted });
+  logger.info('a deletion of many keys is done', logFields(removal, document().position));
   await progress.end({ type: 'done', ...document() });
 }

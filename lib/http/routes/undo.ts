@@ -6,7 +6,8 @@ import { ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { type KeyRange, rangeOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { UndoReport, UndoSample } from '../../protocol/undo-document.ts';
-import { loggedMessage, loggedRange } from '../../env/observe/logged-key.ts';
+import { bulkChangeFields } from '../../env/observe/bulk-change.ts';
+import { loggedMessage } from '../../env/observe/logged-key.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../services/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
@@ -64,11 +65,14 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   let undo: RunningUndo | undefined;
   const report = (): Progress => reportOf(undo!, asked.isDryRun);
   const caller = callerOf(ctx);
-  const logFields = (): LogFields => ({ ...caller, ...logFieldsOf(undo!, asked.range) });
+  const logFields = (hasEnded = true): LogFields => ({
+    ...caller,
+    ...logFieldsOf(undo!, asked.range, hasEnded),
+  });
   try {
     await node.past.undo({ ...asked, quotaName: request.grant.quotaName, signal }, async (begun) => {
       undo = begun;
-      if (!asked.isDryRun) logger.info('an undo begins', logFields());
+      if (!asked.isDryRun) logger.info('an undo begins', logFields(false));
       await progress.follow(() => {
         const { phase, operationsRead, keysFound } = begun;
         return { phase, operationsRead, keysFound, ...report() };
@@ -135,12 +139,16 @@ function reportOf(undo: RunningUndo, isDryRun: boolean): Omit<UndoReport, 'posit
   };
 }
 
-function logFieldsOf({ to, until, positionBefore, counts }: RunningUndo, range: KeyRange): LogFields {
+function logFieldsOf(undo: RunningUndo, range: KeyRange, hasEnded: boolean): LogFields {
+  const { to, until, positionBefore, position, counts } = undo;
+  const end = {
+    keys: counts.restored + counts.reverted + counts.deleted,
+    position: formatPosition(position),
+  };
   return {
-    ...loggedRange(range),
     to: formatPosition(to),
     until: formatPosition(until),
-    positionBefore: formatPosition(positionBefore),
-    ...counts,
+    ...(hasEnded && counts),
+    ...bulkChangeFields({ range, positionBefore: formatPosition(positionBefore), ...(hasEnded && end) }),
   };
 }

@@ -3,6 +3,7 @@
  * loads on demand, so that a node without gateways spends no memory on it.
  */
 import { assert, expectedError } from '../../base/errors.ts';
+import type { Logger } from '../../env/observe/logger.ts';
 import type { MetricReading } from '../../env/observe/metric-reading.ts';
 import type { ExtensionHost, NodeExtension, WritePath } from '../../node/extension.ts';
 import type { BatchHooks, BatchWrite } from '../../services/write-api.ts';
@@ -20,6 +21,7 @@ import { RedisWritePath } from './redis-write-path.ts';
 import type { WriteOrigin } from './write-origin.ts';
 
 export class RedisSupport implements NodeExtension {
+  readonly logger: Logger;
   readonly queues: QueueService;
   readonly #host: ExtensionHost;
   readonly #events: EventSettings;
@@ -28,6 +30,7 @@ export class RedisSupport implements NodeExtension {
 
   constructor(host: ExtensionHost) {
     this.#host = host;
+    this.logger = host.logger;
     this.#events = new EventSettings(host);
     this.queues = new QueueService(host, {
       read: (key) => host.reads.read(key),

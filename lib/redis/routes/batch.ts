@@ -1,4 +1,5 @@
-/** `POST /batch` with what a gateway adds: the client's role in a job queue, and a staged transaction's step. */
+/** `POST /batch` with what a gateway adds: the client's role in a job queue, a staged transaction's step, a flush's note. */
+import { bulkChangeFields } from '../../env/observe/bulk-change.ts';
 import { UsualAnswer, writtenKind } from '../../http/answer/data-answer.ts';
 import { rangeOf } from '../../http/answer/json-value.ts';
 import { BATCH_SHAPE, admitKeys, batchOf, writesIn } from '../../http/data/batch.ts';
@@ -6,8 +7,10 @@ import { documentIn } from '../../http/data/many-keys.ts';
 import type { ParsedWrite, WriteCall } from '../../http/data/write-call.ts';
 import { plainSetsIn } from '../../http/request/plain-sets.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
-import type { BatchWrite } from '../../services/write-api.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import type { Batch, BatchWrite } from '../../services/write-api.ts';
 import type { RedisSupport } from '../primary/redis-support.ts';
+import { FLUSH_HEADER, parseFlushNote } from '../protocol/flush-note.ts';
 import {
   DECLARED_HEADER,
   DISCARDS_HEADER,
@@ -45,7 +48,32 @@ export function parseBatch(redis: RedisSupport, call: WriteCall, body: ByteRange
   const origin = { role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined, step };
   const discarded = head.headers[DISCARDS_HEADER] === 'true' ? writes : [];
   const hooks = redis.batchHooks(origin, call.request.firstKey!, discarded);
-  return (service) => service.execute(batchOf(call, body, puts ?? writes, hooks));
+  const flush = head.headers[FLUSH_HEADER];
+  return (service) => {
+    const batch = batchOf(call, body, puts ?? writes, hooks);
+    service.execute(typeof flush === 'string' ? loggingFlush(redis, call, batch, flush) : batch);
+  };
+}
+
+/** Logs the flush that the batch begins or ends. An invalid note is no reason to refuse the deletes. */
+function loggingFlush({ logger }: RedisSupport, call: WriteCall, batch: Batch, header: string): Batch {
+  const note = parseFlushNote(header);
+  if (note === undefined) return batch;
+  const { stage, prefix, positionBefore, keys, ...origin } = note;
+  const { grant, requester } = call.request;
+  const onResult: Batch['onResult'] = (result) => {
+    if (result.outcome === 'written') {
+      const end = { keys, position: formatPosition(result.position ?? call.visiblePosition()) };
+      logger.info(`a flush ${stage}`, {
+        token: grant.name,
+        client: requester.address,
+        ...origin,
+        ...bulkChangeFields({ range: { prefix }, positionBefore, ...(stage !== 'begins' && end) }),
+      });
+    }
+    batch.onResult(result);
+  };
+  return { ...batch, onResult };
 }
 
 function batchIn(body: ByteRange, namespace: string): GatewayBatch {

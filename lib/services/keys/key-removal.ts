@@ -66,16 +66,21 @@ export async function* deleteKeys(
   let progress: KeyRemoval = { deleted: 0, position: null };
   const inFlight: Promise<KeyRemoval>[] = [];
   const endFirst = async (): Promise<KeyRemoval> => (progress = sumOf(progress, await inFlight.shift()!));
-  for await (const { keys, foundAtLsn } of batchesOf(dependencies, range)) {
-    const deletion = whileOverloaded(clock, () =>
-      deleteFound(keys, (key) => !table.hasChanged(key, foundAtLsn)),
-    );
-    // Prevent an unhandled rejection: if an earlier batch fails, this promise is never awaited.
-    deletion.catch(() => {});
-    inFlight.push(deletion);
-    if (inFlight.length === BATCHES_IN_FLIGHT) yield await endFirst();
+  try {
+    for await (const { keys, foundAtLsn } of batchesOf(dependencies, range)) {
+      const deletion = whileOverloaded(clock, () =>
+        deleteFound(keys, (key) => !table.hasChanged(key, foundAtLsn)),
+      );
+      // Prevent an unhandled rejection: if an earlier batch fails, this promise is never awaited.
+      deletion.catch(() => {});
+      inFlight.push(deletion);
+      if (inFlight.length === BATCHES_IN_FLIGHT) yield await endFirst();
+    }
+    while (inFlight.length > 0) yield await endFirst();
+  } finally {
+    // No delete may follow the end, whose position an undo takes as `--until`.
+    await Promise.allSettled(inFlight);
   }
-  while (inFlight.length > 0) yield await endFirst();
 }
 
 async function* batchesOf(

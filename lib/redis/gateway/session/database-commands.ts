@@ -4,7 +4,7 @@ import { LISTING_COMMANDS, parseScan, scanReply } from '../../evaluator/commands
 import { onlyCompiled } from '../../evaluator/lua/script-cache.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { OK, type Reply } from '../../evaluator/resp/reply.ts';
-import { flushAll, flushDatabase } from './bulk-commands.ts';
+import { flushAll, flushDatabase } from './flush.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 
 export const DATABASE_COMMANDS: Commands = {
