@@ -9,6 +9,7 @@ import { RESTORE_ORDER, type RestoreOrder } from '../archive/restore/restore-ord
 import { validated } from '../base/schema.ts';
 import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../arbiter/arbiter-location.ts';
 import { formatArchiveUrl, parseArchiveUrl } from '../archive/stores/archive-location.ts';
+import { mayBeSecret } from '../base/secret-path.ts';
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../protocol/ack-level.ts';
 import { DURATION_UNITS } from '../base/duration.ts';
 import { GIB, KIB, MIB } from '../base/limits.ts';
@@ -122,11 +123,18 @@ export function path(what: string): OptionType<string> {
   };
 }
 
-/** Refuses the key itself, because the log and the status show a path. */
+/** Accepts the path of a file with credentials. A refusal does not show what may be the file's content. */
+export const credentialPath: OptionType<string> = (raw) => {
+  const value = path('a file')(raw);
+  const isHidden = value instanceof Refusal && (typeof raw !== 'string' || mayBeSecret(raw));
+  return isHidden ? new Refusal(`${value.expected}, not its content`, '…') : value;
+};
+
+/** Refuses the key itself. A node starts without its key file, so it would archive nothing. */
 export const archiveKeyPath: OptionType<string> = (raw) =>
   typeof raw === 'string' && looksLikeKey(raw)
     ? new Refusal('the path of a file with that key', '…')
-    : path('a file')(raw);
+    : credentialPath(raw);
 
 /** Accepts an ack level, such as `local`, `all` or `1`. */
 export function ackLevel(): OptionType<AckLevel> {

@@ -15,6 +15,7 @@ import {
   arbiterUrl,
   archiveKeyPath,
   archiveUrl,
+  credentialPath,
   duration,
   flag,
   integer,
@@ -31,7 +32,6 @@ const DAY_MS = 86_400_000;
 /** An upper bound on the size of one encoded write: the largest value, plus 1 MiB for key and overhead. */
 const LARGEST_WRITE_BYTES = LIMITS.valueBytesMax + 1 * MIB;
 
-const filePath = path('a file');
 const hostName = text('a host name or address', /^[A-Za-z0-9._:-]{1,253}$/);
 
 /**
@@ -86,31 +86,31 @@ export const OPTIONS = {
     description: 'create a new cluster if this node has no data, even though peers are set',
   }),
   tokenFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'node',
     description:
       'file with the access tokens that this node accepts; reloaded when it changes (default: no ' +
       'token is required)',
   }),
   certFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'node',
     description:
       'PEM certificate for serving HTTPS, also used as the client certificate towards other nodes; ' +
       'reloaded when it changes (default: plain HTTP)',
   }),
   keyFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'node',
     description: 'PEM private key for --cert-file, without a passphrase',
   }),
   caFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'node',
     description: "file with CAs to trust for other nodes' certificates, in addition to the system's CAs",
   }),
   clientCaFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'node',
     description:
       "file with the CAs of client certificates; if set, a client's certificate limits what its " +
@@ -289,24 +289,24 @@ export const OPTIONS = {
     description: 'with an arbiter, let the primary and its replicas fsync a write in parallel',
   }),
   arbiterCredentialsFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'failover',
     description:
       'file with USER:PASSWORD for etcd, a token for Kubernetes or a witness, or AWS credentials ' +
       "(default: the store's usual environment variables, or the Kubernetes service account)",
   }),
   arbiterCaFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'failover',
     description: "file with CAs to trust for the arbiter's certificate, in addition to the system's CAs",
   }),
   arbiterCertFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'failover',
     description: 'PEM client certificate for connections to the arbiter',
   }),
   arbiterKeyFile: optional({
-    type: filePath,
+    type: credentialPath,
     group: 'failover',
     description: 'PEM private key for --arbiter-cert-file, without a passphrase',
   }),

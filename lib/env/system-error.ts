@@ -4,6 +4,7 @@
  */
 import { constants } from 'node:os';
 import { DiskFullError, ShiplogError } from '../base/errors.ts';
+import { SECRET_FOR_PATH, mayQuoteSecret } from '../base/secret-path.ts';
 
 /** Wraps an operating system error as its `cause`, and copies its `code`, `errno` and `syscall`. */
 export class SystemError extends Error {
@@ -43,6 +44,7 @@ export function describeSyncError(cause: NodeJS.ErrnoException, path: string): E
 
 /** Returns the error for a file that the configuration names. It gives the path and the reason once each. */
 export function unreadableFile(path: string, error: unknown): ShiplogError {
+  if (mayQuoteSecret(error, path)) return new ShiplogError('bad-config', SECRET_FOR_PATH);
   const cause = error instanceof SystemError ? error.cause : error;
   return new ShiplogError('bad-config', `${path} can't be read: ${reasonOf(cause as Error)}`, {
     cause: error,

@@ -4,7 +4,8 @@
  * The variables choose exactly one provider. AWS's default chain would prefer a forgotten key to the role, and
  * may go on to the machine's role if that of the pod fails. The providers read their settings from `process.env`.
  */
-import { ShiplogError } from '../base/errors.ts';
+import { ShiplogError, messageOf } from '../base/errors.ts';
+import { SECRET_FOR_PATH, mayBeSecret } from '../base/secret-path.ts';
 import type { Transport } from '../env/network/transport.ts';
 import { requestWhole } from '../env/network/whole-response.ts';
 import { type Variables, variable } from '../env/variables.ts';
@@ -58,7 +59,11 @@ export async function loadRoleProvider(options: RoleProviderOptions): Promise<Ro
   }
   if (isSet('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') || isSet('AWS_CONTAINER_CREDENTIALS_FULL_URI')) {
     const { fromHttp } = await import('@aws-sdk/credential-provider-http');
-    return { name: 'the agent of ECS or Pod Identity', fetchKey: () => fromHttp(LOCAL_SERVICE)() };
+    const hide = hidingToken(options, 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE');
+    return {
+      name: 'the agent of ECS or Pod Identity',
+      fetchKey: () => fromHttp(LOCAL_SERVICE)().catch(hide),
+    };
   }
   if ((variable(options.variables, 'AWS_EC2_METADATA_DISABLED') ?? 'false') !== 'false') {
     throw new ShiplogError(
@@ -71,14 +76,25 @@ export async function loadRoleProvider(options: RoleProviderOptions): Promise<Ro
   return { name: 'the metadata service of EC2', fetchKey: () => fromInstanceMetadata(LOCAL_SERVICE)() };
 }
 
-async function loadWebIdentity({ region, transport }: RoleProviderOptions): Promise<RoleProvider> {
+async function loadWebIdentity(options: RoleProviderOptions): Promise<RoleProvider> {
+  const { region, transport } = options;
+  const hide = hidingToken(options, 'AWS_WEB_IDENTITY_TOKEN_FILE');
   const { fromTokenFile } = await import('@aws-sdk/credential-provider-web-identity');
   return {
     name: 'STS',
     fetchKey: (signal) => {
       const requestHandler = { handle: (request: StsRequest) => askSts(transport, request, signal) };
-      return fromTokenFile({ logger, clientConfig: { region, requestHandler } })();
+      return fromTokenFile({ logger, clientConfig: { region, requestHandler } })().catch(hide);
     },
+  };
+}
+
+/** The providers read the file in this variable themselves, and their errors quote its name. */
+function hidingToken({ variables }: RoleProviderOptions, name: string): (error: unknown) => never {
+  return (error) => {
+    const path = variable(variables, name);
+    if (path === undefined || !mayBeSecret(path) || !messageOf(error).includes(path)) throw error;
+    throw new Error(`${name}: ${SECRET_FOR_PATH}`);
   };
 }
 

@@ -113,6 +113,18 @@ describe('a bucket with credentials=role', () => {
     });
   }
 
+  for (const [role, name] of [
+    ['Pod-Identity', 'AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE'],
+    ['web-identity', 'AWS_WEB_IDENTITY_TOKEN_FILE'],
+  ] as const) {
+    it(`does not print a token that ${name} has in place of a path`, async () => {
+      const arbiter = await open({ ...ROLES[role](), [name]: 'eyJhbGci.c0ffee.c2lnbg' });
+      expect((await rejectionOf(arbiter.read(NO_ABORT))).message)
+        .to.include(name)
+        .and.not.include('c0ffee');
+    });
+  }
+
   it('is the same arbiter as with a key, so that nodes can change one at a time', async () => {
     expect((await open({})).url).to.equal(`s3://bucket/shop?endpoint=${origin}&region=us-east-1`);
   });

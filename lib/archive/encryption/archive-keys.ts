@@ -45,9 +45,9 @@ export function newArchiveKey(random: Random): string {
   return random.bytes(KEY_BYTES).toString('hex');
 }
 
-/** True if this text begins with a key. Whoever expects a path must not print such a text. */
+/** True if this text has a line with a key, so that it is no path. */
 export function looksLikeKey(text: string): boolean {
-  return KEY_LINE.test(linesOfKeyFile(text)[0]!);
+  return secretsOfKeyFile(text).length > 0;
 }
 
 /** Returns the keys and the word `plain`, without comments and blanks. */
@@ -55,19 +55,24 @@ export function linesOfKeyFile(text: string): readonly string[] {
   return text.split(/\r\n?|\n/).map((line) => line.replace(/#.*/, '').trim());
 }
 
+/** Returns the distinct keys in their order, and passes over malformed lines. */
+export function secretsOfKeyFile(text: string): readonly string[] {
+  return [...new Set(linesOfKeyFile(text.toLowerCase()).filter((line) => KEY_LINE.test(line)))];
+}
+
 /** @throws ShiplogError `archive-key-needed`. Its message quotes nothing from the file. */
 export function parseArchiveKeys(path: string, text: string): ArchiveKeys {
   const lines = linesOfKeyFile(text);
   const badIndex = lines.findIndex((line) => line !== '' && line !== PLAIN && !KEY_LINE.test(line));
-  const secrets = new Set(lines.filter((line) => KEY_LINE.test(line)).map((line) => line.toLowerCase()));
-  if (badIndex >= 0 || secrets.size === 0) {
+  const secrets = secretsOfKeyFile(text);
+  if (badIndex >= 0 || secrets.length === 0) {
     const finding = badIndex >= 0 ? `line ${badIndex + 1} of ${path} is no key` : `${path} has no key`;
     throw new ShiplogError(
       'archive-key-needed',
       `${finding} for the archive, expected 64 hex digits, as from \`openssl rand -hex 32\``,
     );
   }
-  return { keys: [...secrets].map((secret) => new ArchiveKey(secret)), readsPlain: lines.includes(PLAIN) };
+  return { keys: secrets.map((secret) => new ArchiveKey(secret)), readsPlain: lines.includes(PLAIN) };
 }
 
 /** Returns the ids of the keys, and `plain` if that is allowed. */

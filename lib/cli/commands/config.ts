@@ -1,5 +1,7 @@
 import type { Command } from 'commander';
 import { readKeyFile } from '../../archive/encryption/key-file.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { SECRET_FOR_PATH, mayBeSecret } from '../../base/secret-path.ts';
 import { openConfiguredArbiter } from '../../daemon/arbiter/configured-arbiter.ts';
 import { readConfigFile } from '../../config/config-file.ts';
 import { IGNORED_VARIABLES_MESSAGE, loadConfig } from '../../config/load.ts';
@@ -54,6 +56,21 @@ Exit code 78: the configuration is invalid, or other nodes would reject this nod
       // A node starts without its archive's key, but archives nothing.
       if (values.archiveKeyFile !== undefined) {
         await readKeyFile(context.environment.disk, values.archiveKeyFile);
+      }
+      // The options below are printed, and the arbiter reads only the files that its kind uses.
+      for (const path of [
+        values.arbiterCredentialsFile,
+        values.arbiterCaFile,
+        values.arbiterCertFile,
+        values.arbiterKeyFile,
+      ]) {
+        if (
+          path !== undefined &&
+          mayBeSecret(path) &&
+          !(await context.environment.disk.exists(path).catch(() => false))
+        ) {
+          throw new ShiplogError('bad-config', SECRET_FOR_PATH);
+        }
       }
       const { identity } = tls;
       const refusal =

@@ -1,4 +1,4 @@
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { parseClientToken } from '../../config/token-file.ts';
 import { readCredentialFile } from './credential-file.ts';
 
@@ -30,7 +30,8 @@ export class ClientToken {
    */
   read(): string | undefined {
     if (this.#file === '') return undefined;
-    const isPipe = statSync(this.#file, { throwIfNoEntry: false })?.isFile() === false;
+    // An error of `statSync` would quote the name, which may be the token itself.
+    const isPipe = existsSync(this.#file) && !statSync(this.#file).isFile();
     if (this.#token === undefined || !isPipe) {
       this.#token = parseClientToken(this.#file, readCredentialFile(this.#file));
     }
