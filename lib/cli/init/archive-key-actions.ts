@@ -10,6 +10,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { type EncryptionStatus, PLAIN } from '../../protocol/archive-document.ts';
 import { commandLine } from '../../env/observe/command-line.ts';
+import { checkNoKeyIsLost } from '../../tools/installer/archive-key-copies.ts';
 import { type ClusterDescription, readDescription } from '../../tools/installer/cluster-description.ts';
 import { FolderEditor, type FolderPlace } from '../../tools/installer/folder-editor.ts';
 import { urlOfMachine } from '../../tools/installer/machine.ts';
@@ -37,6 +38,7 @@ export async function addArchiveKey(context: CommandContext, place: FolderPlace)
   }
   const editor = new FolderEditor(environment, place);
   await editor.checkComplete(cluster.nodes);
+  await checkNoKeyIsLost(editor, cluster.nodes);
   const configurations = await Promise.all(cluster.nodes.map((node) => editor.readConfiguration(node)));
   const text = `${newArchiveKey(environment.random)}\n${(await editor.read('shared', FILE)) || `${PLAIN}\n`}`;
   const [key] = parseArchiveKeys(editor.path('shared', FILE), text).keys;
@@ -75,12 +77,17 @@ export async function retireArchiveKeys(
   const { terminal, environment } = context;
   const cluster = await readDescription(environment.disk, place.directory);
   const editor = new FolderEditor(environment, place);
+  await checkNoKeyIsLost(editor, cluster.nodes);
   const text = await editor.read('shared', FILE);
   if (text === '') {
     throw new ShiplogError('bad-config', 'this archive has no key: add one with `init add-archive-key`');
   }
   const { keys, readsPlain } = parseArchiveKeys(editor.path('shared', FILE), text);
-  if (keys.length === 1 && !readsPlain) return terminal.success('there is nothing to retire');
+  // An interrupted call has changed the shared copy, but not all others.
+  const copies = await Promise.all(cluster.nodes.map(({ name }) => editor.read(name, FILE)));
+  if (keys.length === 1 && !readsPlain && copies.every((copy) => copy === text)) {
+    return terminal.success('there is nothing to retire');
+  }
   await editor.checkComplete(cluster.nodes);
   if (!isForced) refuseIfNeeded(await askPrimary(context, editor, cluster), keys[0]!.id);
   const newest = linesOfKeyFile(text).find((line) => line !== '' && line !== PLAIN)!;

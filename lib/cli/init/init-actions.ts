@@ -2,6 +2,7 @@
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
+import { checkNoKeyIsLost } from '../../tools/installer/archive-key-copies.ts';
 import type { CommandContext } from '../command-context.ts';
 import { allowedNetworksOf, allowsSameNetworks } from '../../tools/installer/allowed-networks.ts';
 import {
@@ -98,6 +99,13 @@ export async function restoreCluster(
     allFlags.plainArchive = true;
   }
   const userFiles = await collectSharedFiles(context, allFlags, cluster);
+  // A key that --encrypt-archive has just made stands in for no lost one.
+  const namedKeys = flags.archiveKeyFile && String(userFiles[SHARED_FILES.archiveKeys]);
+  await checkNoKeyIsLost(
+    new FolderEditor(environment, options),
+    [...before.nodes, ...cluster.nodes],
+    namedKeys,
+  );
   const restore = await orderRestore(context, ownUrlsOf(cluster, flags), allFlags);
   const folder = await ClusterFolder.open(context, { ...options, restore });
   await folder.rewrite(before, cluster, userFiles);
@@ -215,6 +223,7 @@ export async function replacePackage(
   const machines = machinesOf(cluster);
   const editor = new FolderEditor(environment, options);
   await editor.checkComplete(machines);
+  await checkNoKeyIsLost(editor, cluster.nodes);
   const files = await readPackages(environment.disk, packages);
   if (await editor.dropOutdatedBundle(cluster, files)) {
     terminal.warn('The folders had bundles for two processors. If the machines still differ, name both.');

@@ -1,5 +1,7 @@
 /** `shiplog init remove` takes nodes out of a cluster's folder, and says how the running cluster lets them go. */
 import { ShiplogError } from '../../base/errors.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
+import { checkNoKeyIsLost } from '../../tools/installer/archive-key-copies.ts';
 import type { CommandContext } from '../command-context.ts';
 import {
   type ClusterDescription,
@@ -22,6 +24,7 @@ export async function removeMachines(
   const removed = [...new Set(names.map((name) => machineNamed(machinesOf(before), name)))];
   const cluster = without(before, removed);
   const editor = new FolderEditor(environment, place);
+  await checkNoKeyIsLost(editor, before.nodes);
   await rewritePeers(editor, before, cluster);
   for (const { name } of removed) await editor.remove(name);
   await editor.listMachines(cluster);
@@ -71,8 +74,9 @@ function suggestForgetting(
     terminal.write(`${adminCommand(directory, ['promote', url])}\n`);
   }
   for (const { name, host } of removed) {
+    const disable = commandLine(['systemctl', 'disable', '--now', `shiplog@${name}`], {});
     terminal.note(
-      `\nIf ${host} still runs or comes back, run \`systemctl disable --now shiplog@${name}\` there. Let the cluster forget it:`,
+      `\nIf ${host} still runs or comes back, run \`${disable}\` there. Let the cluster forget it:`,
     );
     terminal.write(`${adminCommand(directory, ['forget', name, '--url', url])}\n`);
   }

@@ -19,6 +19,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { type AccessToken, SCOPES, SCOPE_URIS, type Scope } from '../../protocol/access-token.ts';
 import { parseOptions } from '../../config/parse-options.ts';
 import { formatToken, newToken, readTokens } from '../../config/token-file.ts';
+import { checkKeysAgree } from './archive-key-copies.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { CertificateAuthority, newPrivateKey } from './certificate-authority.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
@@ -105,6 +106,7 @@ export class ClusterFolder {
         );
       }
     }
+    await checkKeysAgree(this.#editor, before.nodes);
     const shared = await this.#readSharedFiles(cluster);
     const updated = await rewritePeers(this.#editor, before, cluster);
     for (const machine of added) await this.#createMachine(cluster, machine, shared);

@@ -29,7 +29,7 @@ export interface FolderPlace {
 }
 
 export const DROP_IN_FILE = 'init.conf';
-const RETIRED_KEYS_FILE = 'retired-archive-keys';
+export const RETIRED_KEYS_FILE = 'retired-archive-keys';
 const PASSWORD_FILE = 'redis.password';
 const CHANGES_FILE = 'changes';
 const SCRIPT_PARTS = ['program.sh', 'durable.sh', 'trial.sh', 'removal.sh'];

@@ -181,6 +181,54 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       expect(folder.configuration('node1')).to.include({ archiveKeyFile: '/etc/shiplog/archive-keys' });
     });
 
+    for (const [fault, spoil] of [
+      ['lost', () => rmSync(folder.path('shared/archive-keys'))],
+      [
+        'wrong',
+        () => folder.userFile('cluster/shared/archive-keys', `${'f'.repeat(64)}\n${'e'.repeat(64)}\n`),
+      ],
+    ] as const) {
+      it(`stay in the nodes' folders if the shared copy is ${fault}`, async () => {
+        await folder.init('10.0.0.2', ...CLUSTER);
+        const upgrade = ['upgrade', fakePackage(folder.scratch, '2.0.0')];
+        spoil();
+        const before = folder.files();
+        for (const words of [
+          ['add-archive-key'],
+          ['retire-archive-keys', '--force'],
+          ['add', '10.0.0.3'],
+          ['remove', 'node1'],
+          ['restore'],
+          ['restore', '--encrypt-archive'],
+          upgrade,
+        ]) {
+          const { message } = await rejectionOf(folder.init(...words));
+          expect(message, words.join(' ')).to.include('node1/archive-keys has a key that');
+        }
+        expect(folder.files()).to.deep.equal(before);
+      });
+    }
+
+    it('are not taken for a plain archive if all copies are lost', async () => {
+      await folder.init(...CLUSTER);
+      for (const path of keyFiles()) rmSync(folder.path(path));
+      expect((await rejectionOf(folder.init('add-archive-key'))).message).to.include(
+        '/etc/shiplog/archive-keys',
+      );
+    });
+
+    it('go to no new node after an interrupted change, until that is repeated', async () => {
+      await folder.init(...CLUSTER);
+      await folder.init('add-archive-key');
+      const both = folder.read('node1/archive-keys');
+      await folder.init('retire-archive-keys', '--force');
+      folder.userFile('cluster/node1/archive-keys', both);
+      expect((await rejectionOf(folder.init('add', '10.0.0.2'))).message).to.include('differs from');
+      await folder.init('retire-archive-keys', '--force');
+      await folder.init('add', '10.0.0.2');
+      expect(folder.read('node1/archive-keys')).to.equal(folder.read('node2/archive-keys'));
+    });
+
     it('are retired only if the primary agrees, or by force', async () => {
       await folder.init(
         `127.0.0.1:${await freePort()}`,
