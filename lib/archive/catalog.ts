@@ -51,6 +51,8 @@ export interface Catalog extends CatalogSource {
   readonly rivalEpochs: readonly EpochRef[];
   /** True if the catalog is empty only because the cluster's key is missing. */
   readonly needsKey?: boolean;
+  /** If objects of unknown keys are left out, this says so. It explains what the catalog can't restore. */
+  readonly keyHint?: string;
   readonly sizeBytes: number;
 }
 

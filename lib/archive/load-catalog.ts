@@ -4,6 +4,7 @@ import { isId } from '../base/id.ts';
 import { type Clock, nextTurn } from '../env/time/clock.ts';
 import { EpochHistory, type EpochRef } from '../protocol/epoch-history.ts';
 import type { Moment } from '../protocol/moment.ts';
+import type { ReaderOptions } from './archive-reader.ts';
 import { buildCatalog, type Catalog, type CatalogSource } from './catalog.ts';
 import { countKeys, describeKeys } from './count-keys.ts';
 import { decodeEpochObject } from './format/epoch-object.ts';
@@ -103,13 +104,22 @@ export async function findCatalog(
   if (meant.length === 1) return meant[0]!;
   const lines: string[] = [];
   for (const catalog of catalogs) {
-    const keys = describeKeys(await countKeys({ store, catalog, signal }));
-    lines.push(`\n  ${catalog.clusterId} can restore ${describeSpans(catalog)}, and has ${keys}`);
+    lines.push(`\n  ${catalog.clusterId} ${await describeContent({ store, catalog, signal })}`);
   }
   throw new ShiplogError(
     'bad-flag',
     `${store.url} holds ${catalogs.length} clusters: choose one with --cluster ID${lines.join('')}`,
   );
+}
+
+/** A cluster that can't be read is not empty, so it gets the cause in place of a number of keys. */
+async function describeContent(options: ReaderOptions): Promise<string> {
+  const { catalog } = options;
+  const problem = catalog.problems.at(-1);
+  if (catalog.spans.length === 0 && problem !== undefined) {
+    return `${catalog.needsKey === true ? 'needs another key' : 'is damaged'}: ${problem.message}`;
+  }
+  return `can restore ${describeSpans(catalog)}, and has ${describeKeys(await countKeys(options))}`;
 }
 
 /**
@@ -146,7 +156,11 @@ async function catalogOf(
   const manifests = await loadManifests(store, objects, options);
   const history =
     options.history ?? (await loadHistory(store, { clusterId, objects, manifests }, options.signal));
-  return buildCatalog({ clusterId, objects, history, manifests });
+  const catalog = buildCatalog({ clusterId, objects, history, manifests });
+  const lack = store.lockedKeys?.(clusterId);
+  return lack === undefined
+    ? catalog
+    : { ...catalog, keyHint: `a part of the archive is left out, and ${lack}` };
 }
 
 async function loadManifests(

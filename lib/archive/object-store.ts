@@ -38,6 +38,8 @@ export interface ObjectStore {
   requireFolder?(prefix: string, rootMark: string | undefined): void;
   /** Identifies the directory in which the required folder was last seen. */
   readonly rootMark?: string | undefined;
+  /** Says which keys the last listing of a cluster has lacked, as in "needs the key…", if it has left objects out. */
+  lockedKeys?(clusterId: string): string | undefined;
   /** Only a store that encrypts has this. */
   readonly encryption?: Encryption | undefined;
 }
@@ -46,6 +48,8 @@ export interface Encryption {
   readonly keyFile: KeyFile;
   /** Returns what the last listing of a cluster has shown. It lists the cluster if the keys have changed since. */
   usage(clusterId: string, signal: AbortSignal): Promise<KeyUsage>;
+  /** Returns true if the object can be read under the first key. Unlike `get`, it tries no other key. */
+  hasSoundCopy(name: string, signal: AbortSignal): Promise<boolean>;
   /** Removes one of `KeyUsage.outdated`, and leaves its copy under the first key. */
   deleteOutdated(object: StoredObject, signal: AbortSignal): Promise<void>;
 }

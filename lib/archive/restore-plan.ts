@@ -99,6 +99,7 @@ function notArchived(catalog: Catalog, moment: Moment | undefined): ShiplogError
   const sentences = [whyNotArchived(catalog, moment)];
   if (catalog.spans.length > 0) sentences.push(`it can restore ${describeSpans(catalog)}`);
   if (catalog.problems.length > 0) sentences.push(catalog.problems.at(-1)!.message);
+  if (catalog.keyHint !== undefined) sentences.push(catalog.keyHint);
   return new ShiplogError('not-archived', sentences.join('; '));
 }
 

@@ -40,9 +40,10 @@ export interface EncryptionStatus {
   readonly oldKeys: readonly {
     readonly id: string;
     readonly objectCount: number;
+    /** This is false once every object has a copy under `keyId`, even if the store keeps the original. */
     readonly isNeeded: boolean;
   }[];
-  /** How many objects are ignored, because their names are forged or they are plain. */
+  /** How many objects are ignored, because their names are forged, their key is unknown, or they are plain. */
   readonly rejectedCount: number;
 }
 

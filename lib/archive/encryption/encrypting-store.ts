@@ -4,15 +4,16 @@
  * for an empty one.
  *
  * A wrong key must not look like damage, which the archiver would repair. So no call touches a cluster's objects
- * until a listing has shown that the current keys cover all of them.
+ * until a listing has shown that the current keys cover all that its last write needs.
  */
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';
 import type { Environment } from '../../env/environment.ts';
 import { nextTurn } from '../../env/time/clock.ts';
 import { clusterFolder, parseObject } from '../format/object-names.ts';
 import type { Encryption, ListedObject, ObjectStore } from '../object-store.ts';
 import { byName } from '../stores/object-names.ts';
+import { isRefusal } from '../stores/object-store-error.ts';
 import { type ArchiveKey, type ArchiveKeys, NO_KEYS } from './archive-keys.ts';
 import { decryptObject, encryptObject, parseSignedName, signedName } from './encrypted-object.ts';
 import type { KeyFile } from './key-file.ts';
@@ -42,6 +43,14 @@ export class EncryptingStore implements ObjectStore {
     this.encryption = keyFile && {
       keyFile,
       usage: async (clusterId, signal) => this.#usage(await keyFile.read(), clusterId, signal),
+      hasSoundCopy: async (name, signal) => {
+        try {
+          return (await this.#read((await keyFile.read()).keys[0], name, signal)) !== null;
+        } catch (error) {
+          if (isShiplogError(error, 'archive-damaged')) return false;
+          throw error;
+        }
+      },
       deleteOutdated: ({ storedName }, signal) => store.delete(storedName, signal),
     };
   }
@@ -60,36 +69,51 @@ export class EncryptingStore implements ObjectStore {
 
   async put(name: string, body: Uint8Array, signal: AbortSignal): Promise<void> {
     const [key] = (await this.#keysFor(name, signal)).keys;
-    if (key === undefined) return this.#store.put(name, body, signal);
-    await this.#store.put(
-      signedName(key, name),
-      encryptObject(key, name, body, this.#environment.random),
-      signal,
-    );
+    // Plain text must not join encrypted objects, even if it could do without them.
+    if (key === undefined) this.#refuseIfAny(this.#usageAround(name)?.locked);
+    const stored = key === undefined ? body : encryptObject(key, name, body, this.#environment.random);
+    try {
+      await this.#store.put(storedNameOf(key, name), stored, signal);
+    } catch (error) {
+      // A bucket with a lock refuses overwrites. A put is repeated after a restart, and after a lost answer.
+      const present = isRefusal(error) ? await this.#read(key, name, signal).catch(() => null) : null;
+      if (present?.equals(body) !== true) throw error;
+    }
   }
 
   async get(name: string, signal: AbortSignal): Promise<Buffer | null> {
     const forms = formsOf(await this.#keysFor(name, signal));
     // The primary may move the object to the first key between two of these requests.
     for (const key of forms.length > 1 ? [...forms, forms[0]] : forms) {
-      const body = await this.#store.get(key === undefined ? name : signedName(key, name), signal);
-      if (body !== null) return key === undefined ? body : decryptObject(key, name, body);
+      const body = await this.#read(key, name, signal);
+      if (body !== null) return body;
     }
     return null;
   }
 
   async delete(name: string, signal: AbortSignal): Promise<void> {
-    for (const key of formsOf(await this.#keysFor(name, signal))) {
-      await this.#store.delete(key === undefined ? name : signedName(key, name), signal);
-    }
+    const forms = formsOf(await this.#keysFor(name, signal));
+    this.#refuseIfAny(this.#usageAround(name)?.supporting);
+    // The first key's copy goes last. If only an older form stayed, it would be encrypted anew.
+    for (const key of forms.toReversed()) await this.#store.delete(storedNameOf(key, name), signal);
   }
 
   /**
-   * Leaves out forged names. A listing of all clusters includes those that need another key, so that they can't hide
+   * Leaves out forged names and strays. A listing of all clusters includes those that need another key, so that they can't hide
    * the others. Reading any of their objects then fails.
    */
   async list(prefix: string, signal: AbortSignal): Promise<readonly ListedObject[]> {
     return this.#list((await this.#keyFile?.read()) ?? NO_KEYS, prefix, signal);
+  }
+
+  lockedKeys(clusterId: string): string | undefined {
+    const { locked = [] } = this.#usages.get(clusterId) ?? {};
+    return locked.length === 0 ? undefined : this.#describeLack(locked);
+  }
+
+  async #read(key: ArchiveKey | undefined, name: string, signal: AbortSignal): Promise<Buffer | null> {
+    const body = await this.#store.get(storedNameOf(key, name), signal);
+    return body === null || key === undefined ? body : decryptObject(key, name, body);
   }
 
   async #list(keys: ArchiveKeys, prefix: string, signal: AbortSignal): Promise<readonly ListedObject[]> {
@@ -114,8 +138,13 @@ export class EncryptingStore implements ObjectStore {
     }
     for (const [owner, objects] of byCluster) {
       const usage = usageOf(keys, objects);
-      if (isComplete) this.#usages.set(owner, usage);
-      if (clusterId !== undefined) this.#refuseIfLacking(usage);
+      if (!isComplete) {
+        // Only the cluster's whole listing shows whether an object is a stray.
+        if (usage.lacking.length > 0) await this.#list(keys, clusterFolder(owner), signal);
+        continue;
+      }
+      this.#usages.set(owner, usage);
+      if (clusterId !== undefined) this.#refuseIfAny(usage.lacking);
       for (const object of usage.lacking) visible.set(object.name, listedAs(object));
     }
     return [...visible.values()].sort(byName);
@@ -139,15 +168,30 @@ export class EncryptingStore implements ObjectStore {
     return this.#usages.get(clusterId) ?? usageOf(keys, []);
   }
 
-  #refuseIfLacking({ lacking }: KeyUsage): void {
-    if (lacking.length === 0) return;
-    const keyIds = [...new Set(lacking.map(({ keyId }) => keyId))];
+  /** Returns what the last listing has shown of this object's cluster. */
+  #usageAround(name: string): KeyUsage | undefined {
+    return this.#usages.get(clusterIdOf(name) ?? '');
+  }
+
+  #refuseIfAny(unreadable: readonly StoredObject[] = []): void {
+    if (unreadable.length === 0) return;
     throw new ShiplogError(
       'archive-key-needed',
-      `the archive ${this.url} ${describeLack(keyIds, this.#keyFile?.path)}`,
-      { extra: { object: lacking[0]!.storedName } },
+      `the archive ${this.url} ${this.#describeLack(unreadable)}`,
+      {
+        extra: { object: unreadable[0]!.storedName },
+      },
     );
   }
+
+  #describeLack(unreadable: readonly StoredObject[]): string {
+    const keyIds = unreadable.map(({ keyId }) => keyId);
+    return describeLack(keyIds, this.#keyFile?.path);
+  }
+}
+
+function storedNameOf(key: ArchiveKey | undefined, name: string): string {
+  return key === undefined ? name : signedName(key, name);
 }
 
 /** Returns the keys under which an object may be stored. Undefined stands for plain text. */

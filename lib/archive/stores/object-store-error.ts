@@ -1,5 +1,6 @@
 import { AssertionError } from 'node:assert';
 import { isShiplogError, messageOf } from '../../base/errors.ts';
+import { S3Error } from '../../s3/s3-bucket.ts';
 
 /**
  * A call of a store has failed. The class also keeps callers from taking a full or failed disk of the archive
@@ -7,6 +8,11 @@ import { isShiplogError, messageOf } from '../../base/errors.ts';
  */
 export class ObjectStoreError extends Error {
   override name = 'ObjectStoreError';
+}
+
+/** Returns true if a bucket has answered that it won't carry out the request. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof ObjectStoreError && error.cause instanceof S3Error && error.cause.status < 500;
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Pure functions that describe what the archive of a cluster can restore, for programs and for people. */
 import type { Catalog, Problem } from '../../archive/catalog.ts';
+import { type KeyCount, describeKeys } from '../../archive/count-keys.ts';
 import { counted } from '../../base/counted.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 import { toTimeOfDay } from '../../protocol/clock-correction.ts';
@@ -17,6 +18,10 @@ export interface CatalogSummary {
   readonly rivalEpochs: readonly string[];
   readonly snapshotCount: number;
   readonly sizeBytes: number;
+  /** True if the cluster can't be read without another key. Its problem names that key. */
+  readonly needsKey: boolean;
+  /** Names the keys of the objects that are left out, if there are any. */
+  readonly keyHint: string | undefined;
 }
 
 interface Point {
@@ -60,6 +65,8 @@ export function summarize(catalog: Catalog): CatalogSummary {
     rivalEpochs: rivalEpochs.map(({ number, id }) => `${number}.${epochTagOf(id)}`),
     snapshotCount: snapshots.length,
     sizeBytes,
+    needsKey: catalog.needsKey === true,
+    keyHint: catalog.keyHint,
   };
 }
 
@@ -76,15 +83,21 @@ export function rangeRows(
   ]);
 }
 
-export function describeSize({ clusterId, snapshotCount, sizeBytes, gaps }: CatalogSummary): string {
+export function describeContent(summary: CatalogSummary & KeyCount): string {
+  const { clusterId, snapshotCount, sizeBytes, gaps, needsKey } = summary;
+  const size = `cluster ${shortId(clusterId)}: ${readableBytes(sizeBytes)}`;
+  if (needsKey) return `${size}, encrypted with another key`;
   const gapCount = gaps.length === 0 ? 'no gaps' : counted(gaps.length, 'gap');
-  return `cluster ${shortId(clusterId)}: ${readableBytes(sizeBytes)}, ${counted(snapshotCount, 'snapshot')}, ${gapCount}`;
+  return `${size}, ${counted(snapshotCount, 'snapshot')}, ${gapCount}, ${describeKeys(summary)}`;
 }
 
 /** Returns one line for each gap and each bad object, and one if nothing can be restored. */
-export function faultsOf({ clusterId, ranges, gaps, problems }: CatalogSummary): readonly string[] {
+export function faultsOf(summary: CatalogSummary): readonly string[] {
+  const { clusterId, ranges, gaps, problems, needsKey, keyHint } = summary;
   const faults = [
-    ...(ranges.length === 0 ? ['there is no complete snapshot, so nothing can be restored'] : []),
+    ...(ranges.length === 0 && !needsKey
+      ? ['there is no complete snapshot, so nothing can be restored']
+      : []),
     ...gaps.map(
       ({ after, before }) =>
         `the log is missing after ${describePoint(after)}` +
@@ -92,6 +105,7 @@ export function faultsOf({ clusterId, ranges, gaps, problems }: CatalogSummary):
     ),
     ...problems.map(({ message }) => message),
   ];
+  if (faults.length > 0 && keyHint !== undefined) faults.push(keyHint);
   return faults.map((fault) => `cluster ${shortId(clusterId)}: ${fault}`);
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import type { Catalog } from '../../archive/catalog.ts';
-import { type KeyCount, countKeys, describeKeys } from '../../archive/count-keys.ts';
+import { type KeyCount, countKeys } from '../../archive/count-keys.ts';
 import { loadCatalogs } from '../../archive/load-catalog.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import type { ArchiveVerification } from '../../archive/restore/verify-archive.ts';
@@ -21,7 +21,7 @@ import {
   type CatalogSummary,
   RANGES_HEADING,
   RANGES_SPARE,
-  describeSize,
+  describeContent,
   faultsOf,
   rangeRows,
   rivalryOf,
@@ -84,8 +84,9 @@ Examples:
         for (const catalog of await catalogsIn(store, cluster, signal)) {
           clusters.push({ ...summarize(catalog), ...(await countKeys({ store, catalog, signal })) });
         }
-        if (json === true) context.terminal.json({ url: store.url, clusters });
-        else showRanges(context.terminal, clusters);
+        if (json !== true) return showRanges(context.terminal, clusters);
+        const described = clusters.map((each) => (each.needsKey ? { ...each, keyCount: null } : each));
+        context.terminal.json({ url: store.url, clusters: described });
       }),
     );
 }
@@ -94,7 +95,7 @@ function showRanges(terminal: Terminal, clusters: readonly (CatalogSummary & Key
   const rows = clusters.flatMap((summary) => rangeRows(summary, terminal.isInteractive));
   terminal.table(RANGES_HEADING, rows, RANGES_SPARE);
   for (const summary of clusters) {
-    terminal.note(`${describeSize(summary)}, ${describeKeys(summary)}`);
+    terminal.note(describeContent(summary));
     for (const warning of [...faultsOf(summary), rivalryOf(summary)]) {
       if (warning !== undefined) terminal.warn(warning);
     }
@@ -198,6 +199,7 @@ function showVerification(terminal: Terminal, result: CatalogSummary & ArchiveVe
     return;
   }
   for (const fault of faults) terminal.fail(fault);
+  if (result.needsKey) return;
   terminal.note(
     'Put missing or damaged objects back if you have a copy. ' +
       'If the cluster still runs, back it up now with `shiplog snapshot save URL FILE`.',

@@ -33,14 +33,16 @@ export function remarksOnArchive(answers: readonly NodeAnswer[]): readonly strin
 function remarksOnKeys({ keyId, oldKeys, rejectedCount }: EncryptionStatus): readonly string[] {
   const remarks = oldKeys.map(({ id, objectCount, isNeeded }) => {
     const entry = id === PLAIN ? `the line "${PLAIN}"` : `the key ${id}`;
+    const leftovers =
+      objectCount === 0 ? '' : `; the store has not yet deleted its ${counted(objectCount, 'old object')}`;
     return isNeeded
       ? `the archive still needs ${entry}: ${counted(objectCount, 'object')} to encrypt with the key ${keyId}`
-      : `the archive no longer needs ${entry}: remove it from the key file, as \`shiplog init retire-archive-keys\` does`;
+      : `the archive no longer needs ${entry}: remove it from the key file, as \`shiplog init retire-archive-keys\` does${leftovers}`;
   });
   if (rejectedCount === 0) return remarks;
   return [
     ...remarks,
-    `the archive ignores ${counted(rejectedCount, 'object')} in plain text or with a forged name: find out who writes to it`,
+    `the archive ignores ${counted(rejectedCount, 'object')} in plain text, with a forged name or under an unknown key: delete what a key change has left, or find out who writes to it`,
   ];
 }
 
