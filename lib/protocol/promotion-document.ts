@@ -67,6 +67,7 @@ export interface PromotionRefusal {
   readonly betterUrl: string | null;
   /**
    * The command that the operator can try next: it promotes a better suited node, or overrides the refusal.
+   * Spaces separate its words, which are not quoted: `shiplog promote` adds its own flags, and quotes them all.
    */
   readonly command: string | null;
 }

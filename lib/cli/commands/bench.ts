@@ -3,6 +3,7 @@
  * prefix `bench:`.
  */
 import { type Command, InvalidArgumentError } from 'commander';
+import { commandLine } from '../../env/observe/command-line.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -152,7 +153,7 @@ function targetOf({ variables }: CommandContext, url: string | undefined): strin
     throw new ShiplogError(
       'bad-config',
       'SHIPLOG_URL is set, but a load is only put on a node that the command line names: ' +
-        `shiplog bench ${urlsIn(named).length === 1 ? named : 'URL'}`,
+        commandLine(['shiplog', 'bench', urlsIn(named).length === 1 ? named : 'URL'], {}),
     );
   }
   return DEFAULT_URL;

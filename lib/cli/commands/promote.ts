@@ -446,5 +446,5 @@ function questionOf({ kind, target, primary, mayLoseAfter }: PromotionPlan): str
 }
 
 function commandFor(url: string): string {
-  return `${COMMANDS.promote} ${url}`;
+  return `${COMMANDS.promote} ${commandLine([url], {})}`;
 }

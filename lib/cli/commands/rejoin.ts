@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { SALVAGE_DIRECTORY } from '../../cluster/salvage/salvage-file.ts';
 import { printable } from '../../env/observe/printable.ts';
@@ -76,7 +77,7 @@ Examples:
       } else {
         terminal.success(
           `${name} ${isDamaged ? 'fetches a snapshot' : `sets them aside${file === undefined ? '' : ` in ${printable(file)}`}`} ` +
-            `and follows; \`shiplog status ${url}\` shows how far it is`,
+            `and follows; \`${commandLine(['shiplog', 'status', url], {})}\` shows how far it is`,
         );
       }
     });

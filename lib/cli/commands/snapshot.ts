@@ -243,7 +243,7 @@ Examples:
       } else {
         terminal.success(
           `${dataDirectory}: all operations up to ${lsn}, as cluster ${clusterId}; start it with: ` +
-            `shiplog serve --data-dir ${dataDirectory}`,
+            commandLine(['shiplog', 'serve'], { 'data-dir': dataDirectory }),
         );
       }
     });

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { isShiplogError, messageOf } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { type TableComparison, compareTables } from '../../client/admin/table-comparison.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { describeDamage } from '../../protocol/damage-search.ts';
 import type { CommandContext } from '../command-context.ts';
 import { JSON_OPTION, parseUrl, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
@@ -96,7 +97,7 @@ function conclude({ terminal, exitWith }: CommandContext, { isEqual, digests }: 
   for (const { url } of damaged) {
     terminal.fail(
       `${url} has rows that differ from what it has written: if it is a replica, ` +
-        `\`shiplog rejoin ${url}\` replaces its data`,
+        `\`${commandLine(['shiplog', 'rejoin', url], {})}\` replaces its data`,
     );
   }
   if (!isEqual) {

@@ -5,6 +5,7 @@
  */
 import { pathToFileURL } from 'node:url';
 import { ShiplogError } from '../../base/errors.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 
 export interface PlannedNode {
   /** The node's name: `primary`, `replica-1`, `replica-2` and so on. */
@@ -219,8 +220,8 @@ export function curlLines(nodes: readonly PlannedNode[]): readonly string[] {
   const second = nodes[1] ?? first;
   const last = nodes.at(-1)!;
   return [
-    `curl -XPOST ${first.url}/set/key -H 'Content-type: application/json' -d '"value"'`,
-    `curl ${second.url}/get/key -H 'Accept: application/json'`,
-    `curl ${last.url}/set/key1 -d 'value=val1'`,
+    `curl -XPOST ${commandLine([`${first.url}/set/key`], {})} -H 'Content-type: application/json' -d '"value"'`,
+    `curl ${commandLine([`${second.url}/get/key`], {})} -H 'Accept: application/json'`,
+    `curl ${commandLine([`${last.url}/set/key1`], {})} -d 'value=val1'`,
   ];
 }

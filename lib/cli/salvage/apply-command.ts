@@ -1,5 +1,6 @@
 /** `shiplog salvage apply` writes operations back, and reports what became of each key. */
 import type { Command } from 'commander';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
 import { queueWarning } from '../../protocol/queue-warning.ts';
 import { counted } from '../../base/counted.ts';
@@ -208,7 +209,7 @@ function report(
 }
 
 function whatIsLeft(file: LocatedSalvage, { reader }: SalvageComparison, account: ApplyAccount): string {
-  const done = `\`shiplog salvage done ${file.name} --data-dir ${file.dataDirectory}\``;
+  const done = `\`${commandLine(['shiplog', 'salvage', 'done', file.name], { 'data-dir': file.dataDirectory })}\``;
   if (isDecided(account)) {
     return (
       `${file.name} stays open, because it is not complete: ` +

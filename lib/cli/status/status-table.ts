@@ -88,27 +88,29 @@ function remarksOf(url: string, status: StatusDocument): string[] {
     remarks.push(`${name} is out of service (${fence.kind}): ${fence.reason}`);
     if (fence.kind === 'diverged' && fence.isForeign !== true) {
       remarks.push(
-        `  to move these operations to a salvage file and resume replication: shiplog rejoin ${url}`,
+        `  to move these operations to a salvage file and resume replication: ${commandLine(['shiplog', 'rejoin', url], {})}`,
       );
     }
   }
   if (table.verdict === 'damaged') {
     remarks.push(`the table of ${name} is damaged since ${table.position}: ${table.reason}`);
     if (!takesWrites(status)) {
-      remarks.push(`  to replace this node's data with the primary's: shiplog rejoin ${url}`);
+      remarks.push(
+        `  to replace this node's data with the primary's: ${commandLine(['shiplog', 'rejoin', url], {})}`,
+      );
     }
   }
   if (promise !== null && !takesWrites(status)) {
     remarks.push(
       `${name} has voted for the promotion to epoch ${promise.epoch.number}.${epochTagOf(promise.epoch.id)} ` +
         `of ${promise.targetUrl}; if that promotion was interrupted, run: ` +
-        `${COMMANDS.promote} ${promise.targetUrl}`,
+        `${COMMANDS.promote} ${commandLine([promise.targetUrl], {})}`,
     );
   }
   if (salvage.length > 0) {
     remarks.push(
       `${name} has salvage files with writes that a failover left behind: ${salvage.join(', ')}; to inspect them, run ` +
-        `on its machine: shiplog salvage show --data-dir ${status.dataDirectory} --url ${url}`,
+        `on its machine: ${commandLine(['shiplog', 'salvage', 'show'], { 'data-dir': status.dataDirectory, url })}`,
     );
   }
   if (takesWrites(status) && status.doubt === 'alone') {
@@ -191,7 +193,7 @@ function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
     if (!isOutsider || upstream === null || upstream.url === primary.url) return [];
     return [
       `${name} follows a replica, ${upstream.url}: it does not count towards ack levels, ` +
-        `and can't be promoted; to change that, start it with --follow ${primary.url}`,
+        `and can't be promoted; to change that, start it with ${commandLine([], { follow: primary.url })}`,
     ];
   });
 }

@@ -9,6 +9,7 @@
  * While the log grows, the primary also advances the record's position. No write waits for that.
  */
 import { COMMANDS } from '../../base/installation.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -224,7 +225,7 @@ export class LeaderRecordKeeper {
     fencing.fence(
       'lost-data',
       `${describeRollback(own, record)}. Start a node that has those writes, or put the newer disk back. ` +
-        `If they are gone for good, run ${COMMANDS.promote} ${own.url} --force --accept-loss unknown`,
+        `If they are gone for good, run ${COMMANDS.promote} ${commandLine([own.url], {})} --force --accept-loss unknown`,
     );
     coordinator.wake();
     return true;

@@ -15,6 +15,7 @@
 import { ERROR_KINDS, ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -443,7 +444,7 @@ class WriteInFlight implements ChannelListener, VisibilityWaiter {
     const { expectsFailover, ownUrl } = this.#forwarding.options;
     const advice = expectsFailover()
       ? 'no replica has taken over yet: try again, or run shiplog status'
-      : `try again, or if the primary is gone for good, promote this replica: ${COMMANDS.promote} ${ownUrl}`;
+      : `try again, or if the primary is gone for good, promote this replica: ${COMMANDS.promote} ${commandLine([ownUrl], {})}`;
     return new ShiplogError(
       'no-primary',
       `nothing was written: the primary ${this.primaryUrl} can't be reached (${error.message}); ${advice}`,

@@ -5,6 +5,7 @@
  * An address can also be reused on purpose, so an established cluster ignores such a peer. This module is pure.
  */
 import { COMMANDS } from '../../base/installation.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { PeerState } from './peer-state.ts';
@@ -33,7 +34,7 @@ export function mistakenFounding(own: PeerState, peer: PeerState, facts: Foundin
     `cluster ${peer.clusterId}, so it has probably started without its disk. Stop this node, mount the disk, ` +
     `and start it again. If the disk is lost, promote a node of that cluster, move this data directory aside, ` +
     `and start this node with --follow and the new primary's URL. To keep the new cluster instead, run ` +
-    `${COMMANDS.promote} ${own.url} --force --accept-loss unknown`
+    `${COMMANDS.promote} ${commandLine([own.url], {})} --force --accept-loss unknown`
   );
 }
 

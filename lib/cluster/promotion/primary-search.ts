@@ -6,6 +6,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Environment } from '../../env/environment.ts';
+import { commandLine } from '../../env/observe/command-line.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
@@ -231,7 +232,7 @@ export class PrimarySearch {
     await this.#dependencies.fencing.diverge(
       `this node holds operations from LSN ${forkLsn + 1} through ${end.lsn} that ${primary.name} ` +
         `(${primary.url}) does not have, and that this node did not write as a primary: ` +
-        `to set them aside and follow, run shiplog rejoin ${url}`,
+        `to set them aside and follow, run ${commandLine(['shiplog', 'rejoin', url], {})}`,
     );
   }
 

@@ -8,6 +8,7 @@
 import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
+import { commandLine, commandLineWithKey } from '../../env/observe/command-line.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { type ClaimFacts, planClaim } from './claim-plan.ts';
@@ -230,7 +231,7 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
     return refuse(
       'promotion-refused',
       `${primary.name} does not know ${own.name} as a member: if ${own.name} follows another replica, ` +
-        `start it with --follow ${primary.url}, then run this again`,
+        `start it with ${commandLine([], { follow: primary.url })}, then run this again`,
     );
   }
   if (behind > SWITCHOVER_BEHIND_MAX) {
@@ -323,7 +324,7 @@ function judgeFailover(
   if (facts.members.some((member) => isFormerSelf(facts, member))) {
     warnings.push(
       `${own.name} lost its data once, and has since copied the primary's data. ` +
-        `Its old identity is still a member: after the promotion, run shiplog forget ${own.name}`,
+        `Its old identity is still a member: after the promotion, run ${commandLineWithKey(['shiplog', 'forget'], own.name, {})}`,
     );
   }
   if (isPrimarySilent(facts) && !mayHaveGoneOnAlone(facts)) {

@@ -1,3 +1,4 @@
+import { commandLine } from '../../env/observe/command-line.ts';
 import type { NodeStatus } from '../../protocol/status-document.ts';
 
 /** Returns the text of `GET /`: a one-screen summary of the node and its API. */
@@ -6,8 +7,8 @@ export function welcomePage({ name, role, version, url }: NodeStatus): string {
 This is ${name}, a ${role}, at ${url}
 
 Try:
-  curl ${url}/set/greeting -d "value=hello"
-  curl ${url}/get/greeting
+  ${commandLine(['curl', `${url}/set/greeting`], {})} -d "value=hello"
+  ${commandLine(['curl', `${url}/get/greeting`], {})}
 
 Calls:
   POST   /set/<key>   stores the body: any bytes, one JSON string, or the form field "value" (PUT does the same)

@@ -254,6 +254,18 @@ describe('shiplog snapshot restore', () => {
     }
   });
 
+  it('quotes the directory in the command that starts the node (slow)', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));
+    try {
+      const [backup, restored] = [join(directory, 'backup.sqlite'), join(directory, 'Application Support')];
+      createSqliteDatabase(backup, { clusterId: 'c'.repeat(32) });
+      const { stdout, stderr } = await shiplog(['snapshot', 'restore', backup, restored]);
+      expect(stdout + stderr).to.include(`shiplog serve --data-dir '${restored}'`);
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+
   it("leaves all to the directory's owner, also where root restores (slow)", async function () {
     requires(this, 'root');
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-restore-'));

@@ -278,6 +278,12 @@ describe('status', () => {
     );
   });
 
+  it('quotes the arguments of the commands that it suggests', async () => {
+    const status = { salvage: ['left.jsonl'], dataDirectory: '/Application Support/$shop' };
+    await run(await start(tableRoute({ name: 'p', status })));
+    expect(context.said.stderr).to.include("salvage show --data-dir '/Application Support/$shop' --url http");
+  });
+
   it('says that two nodes act as the primary', async () => {
     await run(
       await start(tableRoute({ name: 'a' })),
