@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { epochsFolder, logFolder } from '../../../lib/archive/format/object-names.ts';
+import { correctionName, epochsFolder, logFolder } from '../../../lib/archive/format/object-names.ts';
 import { findCatalog, loadCatalogs } from '../../../lib/archive/load-catalog.ts';
 import { planRestore } from '../../../lib/archive/restore-plan.ts';
 import { describeContent, faultsOf, summarize } from '../../../lib/cli/archive/catalog-summary.ts';
@@ -21,6 +21,15 @@ describe('an archive with objects of an unknown key', () => {
       for (const [name, body] of own.objects) store.objects.set(name, body);
     }
     log.store.objects.clear();
+  }
+
+  /** Stores a snapshot under the known key, except for one part, which is left to the next `storeUnder`. */
+  async function archiveAllButPart(lsn: number): Promise<void> {
+    const [part] = (await log.putSnapshot(lsn)) as [string];
+    const body = log.store.objects.get(part)!;
+    log.store.objects.delete(part);
+    await storeUnder(SECOND);
+    log.store.objects.set(part, body);
   }
 
   const catalog = () => findCatalog(withKeys(store, SECOND), { signal });
@@ -70,9 +79,23 @@ describe('an archive with objects of an unknown key', () => {
     expect(planRestore(await catalog()).throughLsn).to.equal(21);
   });
 
+  it('is read beside the expired log of an earlier epoch', async () => {
+    log.putLog(21, 30);
+    await storeUnder(FIRST);
+    log.beginEpoch(2);
+    await log.putSnapshot(31);
+    await storeUnder(SECOND);
+    expect(planRestore(await catalog()).throughLsn).to.equal(31);
+  });
+
   const LATER: Record<string, () => unknown> = {
     'later writes': () => log.putLog(18, 21),
     'a later snapshot': () => log.putSnapshot(25),
+    'a part of the latest snapshot': () => archiveAllButPart(25),
+    'a correction of the clock': () => {
+      const name = correctionName(log.clusterId, log.history.current!, { number: 1, fromMs: 9, aheadMs: 5 });
+      log.store.objects.set(name, Buffer.alloc(0));
+    },
     'a mark of later writes': () => log.putMark(25, 25_500),
     'a later epoch': () => log.beginEpoch(2, 15),
     'the log of a later epoch, within the LSNs of the earlier one': async () => {
@@ -86,10 +109,7 @@ describe('an archive with objects of an unknown key', () => {
       await archive();
       await storeUnder(FIRST);
       expect((await rejectionOf(catalog())).message).to.include(NEEDS_FIRST);
-      const listing = withKeys(store, SECOND).list(
-        later.includes('log') ? logFolder(log.clusterId) : `${log.clusterId}/`,
-        signal,
-      );
+      const listing = withKeys(store, SECOND).list(`${log.clusterId}/`, signal);
       expect(await rejectionOf(listing)).to.include({ code: 'archive-key-needed' });
     });
   }
@@ -107,13 +127,7 @@ describe('an archive with objects of an unknown key', () => {
       await storeUnder(SECOND);
       await log.putSnapshot(3);
     },
-    'a part of a readable snapshot': async () => {
-      const [part] = (await log.putSnapshot(3)) as [string];
-      const body = log.store.objects.get(part)!;
-      log.store.objects.delete(part);
-      await storeUnder(SECOND);
-      log.store.objects.set(part, body);
-    },
+    'a part of a readable snapshot': () => archiveAllButPart(3),
     'the log between readable snapshots': async () => {
       await log.putSnapshot(3);
       await storeUnder(SECOND);
