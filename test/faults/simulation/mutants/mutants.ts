@@ -975,8 +975,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'services/keys/key-listing.ts',
-        from: 'if (table.applied.lsn >= overlay.lsn) return scan(range);',
-        to: 'if (table.applied.lsn >= 0) return scan(range);',
+        from: 'if (table.applied.lsn >= overlay.lsn) return scan(rangeNow());',
+        to: 'if (table.applied.lsn >= 0) return scan(rangeNow());',
       },
     ],
     plan: { ...LISTED_KEYS, operations: FEW },
