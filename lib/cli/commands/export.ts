@@ -12,6 +12,7 @@ import { parseMin, parseText, withNodeOptions } from '../arguments/common-option
 import {
   REDIS_CA_OPTION,
   REDIS_CERT_OPTION,
+  REDIS_INSECURE_OPTION,
   REDIS_KEY_OPTION,
   REDIS_TLS_FLAGS,
   refuseFlags,
@@ -56,6 +57,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)
     .option(...REDIS_KEY_OPTION)
+    .option(...REDIS_INSECURE_OPTION)
     .addHelpText(
       'after',
       `

@@ -18,6 +18,7 @@ import { directoryParser } from '../arguments/directory-argument.ts';
 import {
   REDIS_CA_OPTION,
   REDIS_CERT_OPTION,
+  REDIS_INSECURE_OPTION,
   REDIS_KEY_OPTION,
   REDIS_TLS_FLAGS,
   refuseFlags,
@@ -148,6 +149,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)
     .option(...REDIS_KEY_OPTION)
+    .option(...REDIS_INSECURE_OPTION)
     .addHelpText(
       'after',
       `
@@ -169,7 +171,7 @@ then exits with 5. rediss:// uses TLS. Other users of this machine can see a pas
 password in REDISCLI_AUTH instead.
 
 To move with a short pause, use --follow. When the copy has caught up, stop the writers of Redis, and press
-Ctrl-C. The command copies the rest, and exits with 5 if Redis was still being written to, or a key is missing.
+Ctrl-C. The command copies the rest, and exits with 5 if Redis was still being written to, or a key differs.
 
 Examples:
   $ shiplog import all.ndjson

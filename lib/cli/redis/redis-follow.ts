@@ -4,13 +4,13 @@ import { messageOf } from '../../base/errors.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 import { randomId } from '../../env/random.ts';
 import { sleep } from '../../env/time/clock.ts';
-import { Glob } from '../../redis/evaluator/commands/glob.ts';
-import { bytesOfText } from '../../redis/evaluator/resp/reply.ts';
-import { isDatabasePrefix } from '../../redis/evaluator/stored/key-layout.ts';
-import type { FollowEnd, FollowProgress } from '../../redis/import/follow/follow-session.ts';
+import type { FollowProgress } from '../../redis/import/follow/follow-session.ts';
 import { FollowTarget } from '../../redis/import/follow/follow-target.ts';
 import { Follower } from '../../redis/import/follow/follower.ts';
 import { Outages } from '../../redis/import/follow/outages.ts';
+import { Selection } from '../../redis/import/follow/selection.ts';
+import { PrimaryReplaced, SitePrimary } from '../../redis/import/follow/site-primary.ts';
+import type { FollowEnd } from '../../redis/import/follow/verdict.ts';
 import { KeyMapping } from '../../redis/import/key-mapping.ts';
 import { type KeyNotice, addKeyNotice } from '../../redis/import/key-notice.ts';
 import { RedisError } from '../../redis/import/redis-connection.ts';
@@ -19,12 +19,14 @@ import { ImportNotices } from '../../tools/import/import-choices.ts';
 import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
+import { keepRunning } from '../terminal/keep-running.ts';
 import { undoCommand } from '../undo/undo-command.ts';
 import { type RedisImportOptions, codeOf, sourceOptionsOf } from './redis-import.ts';
 
 const REFRESH_MS = 250;
 /** Without a terminal, the progress is a line of its own. */
 const LINE_INTERVAL_MS = 10_000;
+const NOT_SUSPENDED = "This command can't be suspended, because Redis would have to buffer its changes.";
 
 export async function followRedis(
   context: CommandContext,
@@ -43,32 +45,32 @@ class FollowCommand {
   readonly #outages: Outages;
   readonly #target: FollowTarget;
   readonly #follower: Follower;
-  /** All copied keys begin with this text. */
-  readonly #prefix: string;
   readonly #shownNotices = new Set<string>();
   #stoppedAtMs = 0;
 
   constructor(context: CommandContext, source: RedisSourceOptions, options: RedisImportOptions) {
     const { address, tls, pattern, addedPrefix, clock } = source;
     const mapping = new KeyMapping(addedPrefix);
+    const selection = new Selection(pattern);
     this.#context = context;
     this.#source = source;
     this.#options = options;
     this.#activity = context.terminal.activity();
     this.#outages = new Outages(clock, (text) => this.#say('warn', text));
-    this.#prefix = addedPrefix + new Glob(bytesOfText(pattern)).prefix;
     this.#target = new FollowTarget({
       node: connectionOf(context, options.url),
       ack: options.ack,
       id: randomId(context.environment.random),
       mapping,
-      prefix: this.#prefix,
+      selection,
       outages: this.#outages,
     });
     this.#follower = new Follower({
       ...source,
       tls: address.usesTls ? { credentials: tls, host: address.host } : undefined,
       mapping,
+      selection,
+      primary: new SitePrimary(address),
       target: this.#target,
       outages: this.#outages,
       mayReplace: options.replace === true,
@@ -80,6 +82,7 @@ class FollowCommand {
 
   async run(): Promise<void> {
     const { stop, stopNow } = this.#context.takeSignals();
+    keepRunning(this.#context.stderr, () => this.#say('warn', NOT_SUSPENDED));
     void stop.then(() => this.#beginLastStep());
     void stopNow.then(() => {
       this.#say('fail', 'interrupted: the copy is not exact');
@@ -108,6 +111,8 @@ class FollowCommand {
     for (;;) {
       await sleep(clock, intervalMs, ended).catch(() => {});
       if (ended.aborted) return;
+      // Progress must not pile up behind a blocked terminal.
+      if (this.#context.stderr.writableLength > 0) continue;
       const text = `follow: ${describeProgress(this.#follower.progress)}`;
       if (this.#activity.isVisible) this.#activity.show(text);
       else this.#say('note', text);
@@ -135,7 +140,7 @@ class FollowCommand {
     return notices;
   }
 
-  #report({ lateWrite, losses, doubts }: FollowEnd): void {
+  #report({ lateWrite, losses, doubts, redisKeys, copiedKeys }: FollowEnd): void {
     const { terminal } = this.#context;
     const { position = null } = this.#target;
     const { leftOutCount: leftOut } = this.#showLosses(losses);
@@ -146,15 +151,19 @@ class FollowCommand {
       ...(losses.length === 0 ? [] : [`it lacks all or part of ${counted(losses.length, 'key')}`]),
       ...doubts,
     ];
+    const result = { position, leftOut, redisKeys, copiedKeys };
+    const counts = `Redis has ${counted(redisKeys, 'key')}, and the copy has ${copiedKeys}`;
     if (reasons.length === 0) {
       const duration = readableDuration(this.#source.clock.monotonicMs() - this.#stoppedAtMs);
-      if (this.#options.json === true) terminal.json({ exact: true, position, leftOut });
-      else this.#say('success', `the copy is exact, at ${position}; the last step took ${duration}`);
+      if (this.#options.json === true) terminal.json({ exact: true, ...result });
+      else {
+        this.#say('success', `the copy is exact, at ${position}; ${counts}; the last step took ${duration}`);
+      }
       return;
     }
-    const message = `the copy is not exact: ${reasons.join('; ')}`;
+    const message = `the copy is not exact: ${[...reasons, counts].join('; ')}`;
     if (this.#options.json === true) {
-      terminal.json({ exact: false, position, leftOut, code: 'not-exact', message });
+      terminal.json({ exact: false, ...result, code: 'not-exact', message });
     }
     this.#say('fail', message);
     this.#context.exitWith('notEqual');
@@ -168,20 +177,21 @@ class FollowCommand {
       this.#context.terminal.json({ exact: false, position, code: codeOf(error), message });
     }
     this.#say('fail', message);
-    this.#say(
-      'fail',
-      hasUploaded ? 'the copy is not exact: run the command again, with --replace' : 'no key was imported',
-    );
+    const advice =
+      error instanceof PrimaryReplaced
+        ? "the copy is kept, but may lack the last writes: follow the server that has the site's data now"
+        : 'the copy is not exact: run the command again, with --replace';
+    this.#say('fail', hasUploaded ? advice : 'no key was imported');
     this.#context.exitWith(error instanceof RedisError ? error.exitReason : exitCodeOf(error));
   }
 
   #showUndo(): void {
-    const { positionBefore, position: until, hasUploaded } = this.#target;
+    const { positionBefore, position: until, prefix, hasUploaded, isUndoable } = this.#target;
     const { json, undoTo: to = positionBefore } = this.#options;
     if (json === true || !hasUploaded || to === undefined) return;
-    // A hashed key lies elsewhere under the added prefix.
-    const { addedPrefix } = this.#source;
-    const prefix = isDatabasePrefix(addedPrefix) ? addedPrefix : this.#prefix;
+    if (!isUndoable) {
+      return this.#say('note', 'No undo is offered, because none would cover just the copied keys.');
+    }
     const keys = prefix === '' ? ({ all: 'yes' } as const) : { prefix };
     this.#say('note', `To take it back: ${undoCommand({ keys, to, until }, this.#options)}`);
   }

@@ -11,6 +11,7 @@ import { type Socket, connect } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
 import { contextOf, isUnknownCa, reasonOf, serverNameOf } from '../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import type { Clock } from '../../env/time/clock.ts';
 import { type Bytes, bytesOfText } from '../evaluator/resp/reply.ts';
 import { type RedisAddress, nameOf } from './redis-address.ts';
 import { RedisRefusal, type ReplyHandlers, ReplyParser } from './reply-parser.ts';
@@ -21,6 +22,7 @@ export type RedisCommand =
   | readonly ['HSCAN' | 'SSCAN' | 'ZSCAN', key: Bytes, ...string[]]
   | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: Bytes]
   | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: Bytes]
+  | readonly ['HPEXPIRETIME', key: Bytes, 'FIELDS', count: string, ...Bytes[]]
   | readonly ['LLEN' | 'XLEN', key: Bytes]
   | readonly ['LRANGE' | 'XRANGE', key: Bytes, ...string[]]
   | readonly ['XINFO', 'STREAM' | 'GROUPS', key: Bytes]
@@ -28,12 +30,14 @@ export type RedisCommand =
   | readonly ['XPENDING', key: Bytes, group: Bytes, ...string[]]
   | readonly ['ZRANGE', key: Bytes, '0', '-1', 'WITHSCORES']
   | readonly ['MEMORY', 'USAGE', key: Bytes, 'SAMPLES', '0']
-  | readonly ['DBSIZE' | 'PING']
+  | readonly ['DBSIZE' | 'PING' | 'INFO']
+  | readonly ['SUBSCRIBE', channel: string]
   | readonly ['HELLO', '2' | '3']
   | readonly ['CONFIG', 'GET', 'notify-keyspace-events']
   | readonly ['INFO', 'keyspace' | 'memory' | 'replication' | 'stats' | 'all']
   | readonly ['CLUSTER', 'SLOTS' | 'NODES']
   | readonly ['CLIENT', 'NO-TOUCH', 'ON']
+  | readonly ['CLIENT', 'LIST']
   | readonly ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', Bytes];
 
 /** Only the export sends these commands. */
@@ -46,8 +50,13 @@ export type RedisWrite = readonly [
   ...Bytes[],
 ];
 
+export interface RedisCredentials extends TlsCredentials {
+  /** If true, any certificate of the server is accepted. */
+  readonly isInsecure?: boolean;
+}
+
 export interface RedisTls {
-  readonly credentials: TlsCredentials;
+  readonly credentials: RedisCredentials;
   /** The name that the server's certificate has to cover. */
   readonly host: string;
 }
@@ -73,6 +82,8 @@ interface SentPipeline {
 
 const CONNECT_MS_MAX = 10_000;
 const SILENCE_MS_MAX = 30_000;
+/** The shortest `timeout` that Redis allows is one second. */
+const KEEP_ALIVE_MS = 500;
 
 export class RedisConnection implements Disposable {
   readonly #address: RedisAddress;
@@ -111,8 +122,13 @@ export class RedisConnection implements Disposable {
             port,
             secureContext: contextOf(tls.credentials),
             servername: serverNameOf(tls.host),
+            ...(tls.credentials.isInsecure === true && { rejectUnauthorized: false }),
           });
-    const parser = new ReplyParser({ onReply: (reply) => this.#takeReply(reply), onPush });
+    const parser = new ReplyParser({
+      onReply: (reply) => this.#takeReply(reply),
+      // In RESP3, the reply to SUBSCRIBE is a push.
+      onPush: (message) => (message[0] === 'subscribe' ? this.#takeReply(message) : onPush(message)),
+    });
     this.#address = address;
     this.#socket = socket.setNoDelay().setTimeout(CONNECT_MS_MAX);
     socket.on('data', (chunk: Buffer) => {
@@ -193,6 +209,16 @@ export class RedisConnection implements Disposable {
     return new RedisError(exitReasonOf(message), `${server} refused ${name}: ${message}`);
   }
 
+  /** Keeps the server from closing this connection as idle. It sends no PING, because a follower counts those. */
+  keepAlive(clock: Clock): void {
+    clock.setTimer(KEEP_ALIVE_MS, () => {
+      if (this.#socket.destroyed) return;
+      // A write would restart the timeout of a pending command. The next command reports a broken connection.
+      if (this.#sent.length === 0) this.tryCall(['DBSIZE']).catch(() => {});
+      this.keepAlive(clock);
+    });
+  }
+
   close(): void {
     this.#socket.destroy();
   }
@@ -208,6 +234,14 @@ export class RedisConnection implements Disposable {
     this.#socket.setTimeout(SILENCE_MS_MAX);
     if (user !== undefined) await this.call(['AUTH', bytesOfText(user), bytesOfText(password ?? '')]);
     else if (password !== undefined) await this.call(['AUTH', bytesOfText(password)]);
+    const hello = await this.tryCall(['HELLO', '2']);
+    if (Array.isArray(hello) && hello[hello.indexOf('mode') + 1] === 'sentinel') {
+      throw new RedisError(
+        'failed',
+        `${nameOf(this.#address)} is a Sentinel, which has no keys: pass the URL of the primary, ` +
+          'which SENTINEL MASTERS names',
+      );
+    }
     if (database !== 0) await this.call(['SELECT', String(database)]);
     // This keeps the import's reads from changing which keys Redis evicts. Servers before 7.2 refuse it.
     await this.tryCall(['CLIENT', 'NO-TOUCH', 'ON']);
@@ -215,8 +249,10 @@ export class RedisConnection implements Disposable {
 
   #takeReply(reply: unknown): void {
     const sent = this.#sent[0];
-    // A server that is full, or in protected mode, says so unasked.
-    if (sent === undefined) throw new Error((reply as RedisRefusal | null)?.message ?? 'it replies unasked');
+    if (reply instanceof RedisRefusal) this.#failure ??= rejectionOf(this.#address, reply);
+    if (sent === undefined || this.#failure !== undefined) {
+      throw new Error((reply as RedisRefusal | null)?.message ?? 'it replies unasked');
+    }
     if (sent.replies.push(reply) < sent.count) return;
     this.#sent.shift();
     sent.answered.resolve(sent.replies);
@@ -229,8 +265,26 @@ export class RedisConnection implements Disposable {
   }
 }
 
+/** A server that is full, or in protected mode, says so before or in place of its first reply, and hangs up. */
+function rejectionOf(address: RedisAddress, { message }: RedisRefusal): RedisError | undefined {
+  if (message.startsWith('ERR max number of clients')) {
+    return new RedisError(
+      'retryLater',
+      `${nameOf(address)} is full, with its max number of clients: close some connections, or raise maxclients`,
+    );
+  }
+  if (!/^DENIED .*protected mode/.test(message)) return undefined;
+  return new RedisError(
+    'noPermission',
+    `${nameOf(address)} is in protected mode, and accepts only local connections: ` +
+      'run this command on its machine, or give it a password',
+  );
+}
+
 function explain(cause: NodeJS.ErrnoException): string {
-  if (isUnknownCa(cause)) return 'no trusted CA has signed its certificate; name its CA with --redis-ca-file';
+  if (isUnknownCa(cause)) {
+    return 'no trusted CA has signed its certificate; name its CA with --redis-ca-file, or skip the check with --redis-insecure';
+  }
   if (cause.code === 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED') {
     return 'it needs a client certificate: pass --redis-cert-file and --redis-key-file';
   }

@@ -16,6 +16,8 @@ import { type SequenceEnd, ask, fieldsOf } from './redis-sequences.ts';
 type PendingReply = [id: Bytes, consumer: Bytes, idleMs: number, deliveryCount: number];
 
 const STEP_ENTRIES = 5_000;
+/** The idle time of an entry that XNACK has released. Any consumer may claim it at once. */
+const RELEASED = -1;
 
 export class GroupReader {
   readonly #connection: RedisConnection;
@@ -39,7 +41,8 @@ export class GroupReader {
         lastId: String(fields['last-delivered-id']),
         // Redis before 7.0 does not count the entries that a group has read.
         entriesRead: (fields['entries-read'] as number | null | undefined) ?? null,
-        ...(await this.#withConsumers(name, pending)),
+        consumers: await this.#consumersOf(name, pending),
+        pending,
       });
     }
     return groups;
@@ -52,7 +55,7 @@ export class GroupReader {
       const command = ['XPENDING', this.#key, group, formatId(from), '+', String(STEP_ENTRIES)] as const;
       const step = (await ask(this.#connection, command)) as PendingReply[];
       for (const [id, consumer, idleMs, deliveryCount] of step) {
-        const deliveredMs = this.#timeBefore(idleMs);
+        const deliveredMs = idleMs === RELEASED ? 0 : this.#timeBefore(idleMs);
         pending.push({ id, consumer, deliveredMs, deliveryCount });
       }
       if (step.length < STEP_ENTRIES) break;
@@ -60,11 +63,11 @@ export class GroupReader {
     return pending;
   }
 
-  /** A consumer that a client has deleted meanwhile takes its pending entries with it, as in Redis. */
-  async #withConsumers(
-    group: Bytes,
-    pending: readonly PendingEntry[],
-  ): Promise<Pick<WholeGroup, 'consumers' | 'pending'>> {
+  /**
+   * In the copy, each pending entry needs a consumer. Redis lists none for a released entry, whose owner has the
+   * empty name, nor for an owner that a client has deleted meanwhile, perhaps after another has claimed its entries.
+   */
+  async #consumersOf(group: Bytes, pending: readonly PendingEntry[]): Promise<WholeGroup['consumers']> {
     const described = await this.#describe(['XINFO', 'CONSUMERS', this.#key, group]);
     // Redis before 7.2 has one time for both.
     const consumers = described.map(({ name, idle, inactive = idle }) => ({
@@ -72,8 +75,9 @@ export class GroupReader {
       seenMs: this.#timeBefore(idle as number),
       activeMs: inactive === -1 ? -1 : this.#timeBefore(inactive as number),
     }));
-    const names = new Set(consumers.map(({ name }) => name));
-    return { consumers, pending: pending.filter(({ consumer }) => names.has(consumer)) };
+    const unlisted = new Set(pending.map(({ consumer }) => consumer));
+    for (const { name } of consumers) unlisted.delete(name);
+    return [...consumers, ...Array.from(unlisted, (name) => ({ name, seenMs: 0, activeMs: -1 }))];
   }
 
   async #describe(command: Parameters<typeof ask>[1]): Promise<Record<string, unknown>[]> {

@@ -6,6 +6,7 @@ import { type Bytes, bytesOfText } from '../evaluator/resp/reply.ts';
 import { KeyMapping } from './key-mapping.ts';
 import { addKeyNotice } from './key-notice.ts';
 import { KeyReader, type RedisEntry } from './key-reader.ts';
+import { PAGE_KEYS } from './name-pages.ts';
 import type { CollectionRules } from './redis-collections.ts';
 import type { RedisConnection } from './redis-connection.ts';
 
@@ -22,9 +23,6 @@ export interface RedisScanOptions {
   /** Is called with the number of names in each reply of SCAN. */
   readonly onListed?: (count: number) => void;
 }
-
-/** How many keys one SCAN looks at, and one pipeline reads. Redis serves no other client during a SCAN. */
-const PAGE_KEYS = 1_000;
 
 /**
  * Yields the entries in groups, which may be empty. Each key that exists during the whole scan comes at least once.
@@ -92,16 +90,6 @@ async function* distinctNames(sort: ScratchSort): AsyncGenerator<readonly Bytes[
       yield page;
       page = [];
     }
-  }
-  if (page.length > 0) yield page;
-}
-
-export function* pagesOf(names: Iterable<Bytes>): Generator<readonly Bytes[], void> {
-  let page: Bytes[] = [];
-  for (const name of names) {
-    if (page.push(name) < PAGE_KEYS) continue;
-    yield page;
-    page = [];
   }
   if (page.length > 0) yield page;
 }

@@ -2,10 +2,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { counted } from '../../base/counted.ts';
 import { serverNameOf } from '../../env/network/tls-client.ts';
-import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
 import type { RedisEntry } from './key-reader.ts';
 import { type RedisAddress, type RedisServer, nameOf } from './redis-address.ts';
-import { RedisConnection, RedisError } from './redis-connection.ts';
+import { RedisConnection, type RedisCredentials, RedisError } from './redis-connection.ts';
 import { readRole } from './redis-role.ts';
 import { type RedisScanOptions, scanEntries } from './redis-scan.ts';
 import {
@@ -19,7 +18,7 @@ import { noteOtherDatabases, noteSettings } from './server-notices.ts';
 
 export interface RedisSourceOptions extends RedisScanOptions {
   readonly address: RedisAddress;
-  readonly tls: TlsCredentials;
+  readonly tls: RedisCredentials;
 }
 
 export class RedisSource {

@@ -5,19 +5,16 @@ import { type RedisAddress, type RedisServer, nameOf } from './redis-address.ts'
 import type { RedisConnection } from './redis-connection.ts';
 import type { RedisScanOptions } from './redis-scan.ts';
 
-type NoticeOptions = Pick<RedisScanOptions, 'notices' | 'collections'> & { readonly address: RedisAddress };
-
-export const FIELD_DEADLINES = 'deadlines of single hash fields are not copied';
+type NoticeOptions = Pick<RedisScanOptions, 'notices'> & { readonly address: RedisAddress };
 
 export async function noteSettings(
   connection: RedisConnection,
   server: RedisServer,
-  { address, notices, collections }: NoticeOptions,
+  { notices }: NoticeOptions,
 ): Promise<void> {
-  const [memory, events, keyspace] = await connection.pipeline([
+  const [memory, events] = await connection.pipeline([
     ['INFO', 'memory'],
     ['CONFIG', 'GET', 'notify-keyspace-events'],
-    ['INFO', 'keyspace'],
   ]);
   const policy = evictionPolicyIn(textOf(memory));
   if (policy !== undefined) {
@@ -32,11 +29,6 @@ export async function noteSettings(
       `settings are not copied, so to get keyspace notifications, send a gateway CONFIG SET notify-keyspace-events ${String(flags)}`,
       `${nameOf(server)} has them on`,
     );
-  }
-  const hashCount = collections === undefined ? 0 : countFieldDeadlines(textOf(keyspace), address);
-  if (hashCount > 0) {
-    notices.hasLoss = true;
-    notices.add(FIELD_DEADLINES, `${nameOf(server)} has them in ${counted(hashCount, 'key')}`);
   }
 }
 
@@ -59,11 +51,6 @@ export function noteOtherDatabases(infos: readonly unknown[], { address, notices
       `/${database} (${counted(count, 'key')})`,
     );
   }
-}
-
-/** Redis and Valkey count the hashes whose fields have deadlines, each under a name of its own. */
-export function countFieldDeadlines(info: string, { database = 0 }: RedisAddress): number {
-  return Number(new RegExp(`^db${database}:.*(?:subexpiry|volatile_items)=(\\d+)`, 'm').exec(info)?.[1] ?? 0);
 }
 
 function evictionPolicyIn(info: string): string | undefined {

@@ -1,14 +1,16 @@
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
+import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type LocalGateway, startLocalGateway } from '../../redis/local-gateway.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
 import { RedisServer } from '../../support/redis-server.ts';
+import { LAUNCHER } from '../../support/program.ts';
 import { requires } from '../../support/requires.ts';
+import { TestProcess } from '../../support/test-process.ts';
 import { type Finished, shiplog } from '../shiplog-process.ts';
 import { type Call, Following, INTO_DATABASE, callerOf, describeDatabase } from './following.ts';
 
@@ -228,25 +230,177 @@ describe('shiplog import redis://… --follow', () => {
       await call('SET', `${index}`, 'x'.repeat(2_000), 'EX', '3600');
     }
     await using following = await follow(['--add-prefix', 'cache/']);
+    await eventually(async () => (await storedKeys()).length < 100);
     expect(await following.stop()).to.equal(5);
     expect(following.stderr).to.include('a bound of --evict is too small');
   });
 
-  for (const [outcome, valueBytes, code] of [
-    ['is not exact if its last write takes the keys over a bound', 100_000, 5],
-    ['is exact if its last write stays within a bound', 100, 0],
-  ] as const) {
-    it(`${outcome}, although SQLite applies that write late`, async () => {
-      const slow = await cluster.start(`slow-${code}`, { evict: 'cache/=64KiB' });
-      await using following = await follow(['--add-prefix', 'cache/'], [slow]);
-      const other = new SqliteDatabase(await slow.databasePath());
-      other.exec('BEGIN IMMEDIATE');
-      await call('SET', 'last', 'x'.repeat(valueBytes), 'EX', '3600');
-      const stopped = following.stop();
-      await Promise.race([stopped, sleep(3_000)]).finally(() => other.close());
-      expect(await stopped, following.stderr).to.equal(code);
+  describe('notices that another client has', () => {
+    const changes: Readonly<Record<string, readonly [key: string, command: readonly string[]]>> = {
+      'changed a stream': ['"jobs"', ['XADD', 'jobs', '*', 'job', '2']],
+      'deleted a key that is stored under a hash': ['"\\xff"', ['DEL', '\xff']],
+      'added a key': ['"new"', ['SET', 'new', '1']],
+    };
+    for (const [title, [key, command]] of Object.entries(changes)) {
+      it(`${title}, and offers no undo`, async () => {
+        await call('SET', '\xff', '1');
+        await call('XGROUP', 'CREATE', 'jobs', 'g', '0', 'MKSTREAM');
+        await using following = await follow();
+        using early = await callerOf(`redis://127.0.0.1:${gateway.port}`);
+        await early(...command);
+        expect(await following.stop(), following.stderr).to.equal(5);
+        expect(following.stderr).to.include(`the copy of ${key} was changed in the cluster`);
+        expect(following.stderr).not.to.include('shiplog undo');
+      });
+    }
+  });
+
+  it('is exact if Redis has since overwritten what another client wrote', async () => {
+    await using following = await follow();
+    await node.set('redis/0/page', 'early');
+    await call('SET', 'page', 'later');
+    await endExact(following);
+    expect(following.stderr).to.include('Redis has 1 key, and the copy has 1;');
+  });
+
+  it('prints an undo of just its prefix, whatever characters that has', async () => {
+    await call('SET', Buffer.from('用户*:1').toString('latin1'), '1');
+    await using following = await follow([...INTO_DATABASE, '--prefix', '用户*:']);
+    await node.set('redis/0/order', 'paid');
+    expect(await following.stop(), following.stderr).to.equal(0);
+    expect(following.stderr).to.include("shiplog undo --prefix 'redis/0/用户*:' --to ");
+  });
+
+  it('offers no undo that would miss a key under a hash', async () => {
+    await call('SET', 'blog:\xff', '1');
+    await using following = await follow([...INTO_DATABASE, '--prefix', 'blog:']);
+    expect(await following.stop(), following.stderr).to.equal(0);
+    expect(following.stderr).to.include('No undo is offered').and.not.include('shiplog undo');
+  });
+
+  it('is exact despite keys that it could not copy, if they are deleted or in another database', async () => {
+    using other = await callerOf(`${redis.url}/1`);
+    await call('ACL', 'SETUSER', 'bob', 'reset', 'on', '>pw', '+@all', '~shop:*', 'allchannels');
+    await call('MSET', 'shop:price', '5', 'shop:\xfe', '1');
+    await using following = new Following(redis.url.replace('//', '//bob:pw@'), [node], []);
+    await following.caughtUp();
+    await call('DEL', 'shop:\xfe');
+    await other('MSET', 'shop:\xff', '1', 'forbidden', '1');
+    expect(await following.stop(), following.stderr).to.equal(0);
+  });
+
+  it('takes neither a flush nor a short-lived job in another database for a write', async () => {
+    using other = await callerOf(`${redis.url}/1`);
+    await call('SET', 'price', '5');
+    await using following = await follow();
+    const code = await stopDuring(following, async () => {
+      await other('EVAL', "redis.call('rpush', 'queue', 1); redis.call('lpop', 'queue')", '0');
+      await other('FLUSHDB');
     });
-  }
+    expect(code, following.stderr).to.equal(0);
+  });
+
+  it('names the selected hashes whose fields have TTLs, and no others', async function () {
+    requires(this, 'valkey-server');
+    await using valkey = await RedisServer.start([], 'valkey-server');
+    using send = await callerOf(valkey.url);
+    await send('EVAL', "for i = 1, 11000 do redis.call('hset', 'login:large', i, i) end", '0');
+    for (const key of ['shop:cart', 'login:small']) await send('HSET', key, '1', '1', '2', '2');
+    for (const key of ['login:small', 'login:large']) await send('HEXPIRE', key, '600', 'FIELDS', '1', '2');
+    await using following = new Following(valkey.url, [node], [...INTO_DATABASE, '--prefix', 'shop:']);
+    await following.caughtUp();
+    expect(await following.stop(), following.stderr).to.equal(0);
+
+    const { code, stderr } = await shiplog(['import', valkey.url, '--url', node.url, ...INTO_DATABASE]);
+    expect(code).to.equal(5);
+    expect(stderr).to.include('deadlines of single hash fields: "login:small", "login:large"\n');
+  });
+
+  describe('keeps its copy, and stops, if Redis', () => {
+    async function expectKept(
+      server: RedisServer,
+      event: string,
+      act: () => Promise<unknown>,
+    ): Promise<void> {
+      await server.client.set('session', 'ann');
+      await using following = new Following(server.url, [node], []);
+      await following.caughtUp();
+      const exited = once(following.child, 'close');
+      await act();
+      expect((await exited)[0], following.stderr).to.equal(1);
+      expect(following.stderr).to.include(event).and.include('the copy is kept').and.not.include('--replace');
+      expect(await storedKeys()).to.deep.equal(['session']);
+    }
+
+    it('restarts empty', async () => {
+      await using stack = new AsyncDisposableStack();
+      const first = stack.use(await RedisServer.start());
+      await expectKept(first, 'has restarted', async () => {
+        await first[Symbol.asyncDispose]();
+        // Its own client knows only the port that this flag overrides.
+        stack.use(await RedisServer.start(['--port', String(first.port)])).client.disconnect();
+      });
+    });
+
+    it('is replaced by Sentinel, and has yet to learn of it', async () => {
+      const hello = (port: number, epoch: number): Promise<unknown> =>
+        call(
+          'PUBLISH',
+          '__sentinel__:hello',
+          `127.0.0.1,26379,c0ffee,${epoch},site,127.0.0.1,${port},${epoch}`,
+        );
+      await expectKept(redis, 'was replaced by Sentinel', async () => {
+        await hello(redis.port, 0);
+        await hello(redis.port + 1, 1);
+      });
+    });
+  });
+
+  it('lets Redis drop its connection while it is frozen, and compares all keys afterwards', async () => {
+    await using small = await RedisServer.start(['--client-output-buffer-limit', 'pubsub 1mb 0 0']);
+    await using following = new Following(small.url, [node], []);
+    await following.caughtUp();
+    following.freeze();
+    const name = 'x'.repeat(100_000);
+    // The first megabytes fill the buffers of the two sockets.
+    for (let count = 0; count < 300; count += 1) await small.client.multi().set(name, 1).del(name).exec();
+    await small.client.set('last', '1');
+    expect(await small.client.info('clients')).to.include('tracking_clients:0');
+    following.thaw();
+    await following.caughtUp(2);
+    expect(await storedKeys()).to.deep.equal(['last']);
+  });
+
+  it('keeps its connections to a server that closes idle ones', async () => {
+    await using strict = await RedisServer.start(['--timeout', '5']);
+    await using following = new Following(strict.url, [node], []);
+    await following.caughtUp();
+    await once(connect(strict.port, '127.0.0.1').resume(), 'close');
+    expect(await following.stop(), following.stderr).to.equal(0);
+    expect(following.stderr).not.to.include('the connection to Redis is back');
+  });
+
+  it('goes on copying while its terminal is blocked, and after Ctrl-Z', async function () {
+    requires(this, 'linux', 'python3');
+    const blocked = [
+      'import os, sys, termios',
+      'master, terminal = os.openpty()',
+      'os.set_inheritable(master, True)',
+      'termios.tcflow(terminal, termios.TCOOFF)',
+      'os.dup2(terminal, 2)',
+      // The kernel discards SIGTSTP for a process group that has no parent in its session.
+      'os.setpgid(0, 0)',
+      'os.execv(sys.argv[1], sys.argv[1:])',
+    ].join('\n');
+    const command = [LAUNCHER, 'import', redis.url, '--follow', '--url', node.url];
+    const following = new TestProcess(['python3', '-c', blocked, ...command]);
+    await using _ = { [Symbol.asyncDispose]: () => following.kill() };
+    for (const value of ['1', '2', '3']) {
+      await call('SET', 'a', value);
+      await eventually(async () => (await node.get('a')) === value, 30_000);
+      following.signal('SIGTSTP');
+    }
+  });
 
   for (const selection of [
     ['--prefix', 'a*'],
@@ -271,9 +425,12 @@ describe('shiplog import redis://… --follow', () => {
   it('keeps a key under the prefix of --match that does not match', async () => {
     await node.set('user:1:cart', 'mine');
     await using following = await follow(['--match', 'user:*:name']);
-    await call('SET', 'user:1:cart', 'theirs');
+    await call('MSET', 'user:1:cart', 'theirs', 'user:1:name', 'ann');
     expect(await following.stop(), following.stderr).to.equal(0);
     expect(await node.get('user:1:cart')).to.equal('mine');
+    expect(following.stderr)
+      .to.include('Redis has 1 key, and the copy has 1;')
+      .and.not.include('shiplog undo');
   });
 
   it('copies again what a failover has lost', async () => {
@@ -337,6 +494,7 @@ describe('shiplog import redis://… --follow', () => {
       await following.caughtUp();
       await call('SET', 'a', '1');
       await endExact(following);
+      expect(following.stderr).to.include('allow the user +subscribe &__sentinel__:hello');
     });
 
     it('a replica', async () => {

@@ -228,6 +228,12 @@ describe('shiplog import redis://…', () => {
     const { code, stderr } = await runImport([url, ...flags]);
     expect(code, stderr).to.equal(0);
     expect(await storedKeys()).to.deep.equal(['a']);
+
+    const unchecked = [`rediss://localhost:${port}`, ...flags.slice(2), '--redis-insecure'];
+    const insecure = await runImport(unchecked);
+    expect(insecure.code, insecure.stderr).to.equal(0);
+    expect((await runImport([...unchecked, ...flags.slice(0, 2)])).stderr).to.include('pass only one');
+    expect((await runImport([secure.url, '--redis-insecure'])).stderr).to.include('needs TLS');
   });
 
   it('says that no server listens', async () => {

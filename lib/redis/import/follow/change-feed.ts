@@ -1,14 +1,17 @@
 /** Receives the names of the keys that change on a Redis server, and reads the counters that reveal other changes. */
+import type { Clock } from '../../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { type RedisAddress, nameOf } from '../redis-address.ts';
 import { type RedisCommand, RedisConnection, RedisError, type RedisTls } from '../redis-connection.ts';
 import { isInClusterMode } from '../redis-role.ts';
 import { RedisRefusal } from '../reply-parser.ts';
-import { countFieldDeadlines } from '../server-notices.ts';
+import { SENTINEL_CHANNEL, type SitePrimary } from './site-primary.ts';
 
 export interface ChangeFeedOptions {
   readonly address: RedisAddress;
   readonly tls: RedisTls | undefined;
+  readonly clock: Clock;
+  readonly primary: SitePrimary;
   /** Redis sends only the names with this prefix, but those of all databases. */
   readonly prefix: Bytes;
   readonly onChanged: (name: Bytes) => void;
@@ -22,10 +25,10 @@ export interface ServerCounts {
   readonly swapCalls: number;
   readonly pingCalls: number;
   readonly expiredKeys: number;
-  readonly hashesWithFieldDeadlines: number;
   readonly hasOtherDatabases: boolean;
 }
 
+export const FLUSHED = 'a database was flushed';
 /** Matches the commands for streams, except those that only read, or whose key tracking always sends. */
 const GROUP_COMMANDS = 'x(?!(?:add|del|trim|len|range|revrange|read|pending):|info)[^:]+';
 
@@ -33,13 +36,15 @@ export class ChangeFeed implements Disposable {
   readonly #connection: RedisConnection;
   readonly #options: ChangeFeedOptions;
   #counts: ServerCounts | undefined;
+  #isSubscriber = false;
 
   /** @throws RedisError, also if the server can't be followed. */
   static async open(options: ChangeFeedOptions): Promise<ChangeFeed> {
-    const { address, tls, onChanged, onUnknownChange } = options;
-    const connection = await RedisConnection.open(address, tls, ([kind, names]) => {
+    const { address, tls, primary, onChanged, onUnknownChange } = options;
+    const connection = await RedisConnection.open(address, tls, ([kind, names, message]) => {
+      if (kind === 'message') primary.noteSentinel(String(message));
       if (kind !== 'invalidate') return;
-      if (names === null) onUnknownChange('a database was flushed');
+      if (names === null) onUnknownChange(FLUSHED);
       else for (const name of names as Bytes[]) onChanged(name);
     });
     const feed = new ChangeFeed(connection, options);
@@ -62,18 +67,21 @@ export class ChangeFeed implements Disposable {
     return this.#counts!;
   }
 
+  /** False if the user may not subscribe. Redis then buffers names without a limit. */
+  get isSubscriber(): boolean {
+    return this.#isSubscriber;
+  }
+
   /**
    * Resolves once every earlier change has been reported.
    * @throws RedisError
    */
   async sync(): Promise<void> {
-    const { address, onUnknownChange } = this.#options;
+    const { address, primary, onUnknownChange } = this.#options;
     // Redis sends names at the end of its event loop's turn, so they may follow the first reply, but not the second.
     await this.#require(['PING']);
     const info = (await this.#require(['INFO', 'all'])) as string;
-    if (/^role:slave/m.test(info)) {
-      throw this.#unfit("is a replica, which may lack its primary's last writes: follow the primary");
-    }
+    primary.check(info);
     const [before, now] = [this.#counts, countsIn(info, address)];
     if (before === undefined && now.pingCalls === 0) {
       throw this.#unfit('does not count its commands in INFO, which --follow needs to notice all changes');
@@ -92,10 +100,14 @@ export class ChangeFeed implements Disposable {
     if (await isInClusterMode(this.#connection)) {
       throw this.#unfit("is part of a Redis Cluster, which can't be followed: import it without --follow");
     }
-    // With RESP3, names arrive on this connection, and the user needs no permission for a channel.
+    // With RESP3, names arrive on this connection, and a subscriber may send any command.
     await this.#require(['HELLO', '3']);
+    // Only a subscriber has an output limit by default. If this process stalls, Redis drops its connection, and
+    // does not fill its memory with names.
+    this.#isSubscriber = Array.isArray(await this.#connection.tryCall(['SUBSCRIBE', SENTINEL_CHANNEL]));
     await this.#require(['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', this.#options.prefix]);
     await this.sync();
+    this.#connection.keepAlive(this.#options.clock);
   }
 
   async #require(command: RedisCommand): Promise<unknown> {
@@ -122,7 +134,6 @@ function countsIn(info: string, address: RedisAddress): ServerCounts {
     swapCalls: sumOf('cmdstat_swapdb:calls='),
     pingCalls: sumOf('cmdstat_ping:calls='),
     expiredKeys: sumOf('expired_keys:'),
-    hashesWithFieldDeadlines: countFieldDeadlines(info, address),
     hasOtherDatabases: sumOf(`db(?!${address.database ?? 0}:)\\d+:keys=`) > 0,
   };
 }

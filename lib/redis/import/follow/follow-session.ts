@@ -1,27 +1,29 @@
 /** Follows a Redis server for as long as the connections to it last: see README.md. */
 import { Broadcast } from '../../../base/async/broadcast.ts';
-import { counted } from '../../../base/counted.ts';
 import { sleep } from '../../../env/time/clock.ts';
-import { Glob } from '../../evaluator/commands/glob.ts';
 import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { KeyMapping } from '../key-mapping.ts';
-import { type KeyNotice, shownKey } from '../key-notice.ts';
+import type { KeyNotice } from '../key-notice.ts';
 import { KeyReader } from '../key-reader.ts';
 import type { RedisAddress } from '../redis-address.ts';
 import { RedisConnection, type RedisTls } from '../redis-connection.ts';
-import { type RedisScanOptions, scanNames, sortedNames } from '../redis-scan.ts';
-import { FIELD_DEADLINES } from '../server-notices.ts';
-import { ChangeFeed, type ServerCounts } from './change-feed.ts';
+import { type RedisScanOptions, sortedNames } from '../redis-scan.ts';
+import { ChangeFeed } from './change-feed.ts';
+import { type BothSides, differingKeys, namesOnBothSides } from './both-sides.ts';
 import type { FollowTarget } from './follow-target.ts';
 import { KeyCopier } from './key-copier.ts';
 import { KnownStreams } from './known-streams.ts';
-import { type BothSides, firstDiffering } from './late-writes.ts';
 import { NameMap } from './name-map.ts';
+import type { Selection } from './selection.ts';
+import type { SitePrimary } from './site-primary.ts';
+import { type FollowEnd, type LateChanges, TOO_MANY, Verdict } from './verdict.ts';
 
 export interface FollowOptions extends RedisScanOptions {
   readonly address: RedisAddress;
   readonly tls: RedisTls | undefined;
   readonly mapping: KeyMapping;
+  readonly selection: Selection;
+  readonly primary: SitePrimary;
   readonly target: FollowTarget;
   /** Aborts when the operator asks for the last step. */
   readonly stop: AbortSignal;
@@ -37,30 +39,11 @@ export interface FollowProgress {
   readonly behindMs: number;
 }
 
-export interface FollowEnd {
-  /** Describes a write that came after the last copy, if there was one. */
-  readonly lateWrite: string | undefined;
-  readonly losses: readonly KeyNotice[];
-  /** The other reasons why the copy may not be exact. */
-  readonly doubts: readonly string[];
-}
-
-/** What has changed since the last step began. */
-interface LateChanges {
-  readonly before: ServerCounts;
-  readonly names: NameMap<true>;
-  unknownChange?: string;
-}
-
 /** The pause between two polls is a multiple of the last one's duration, which grows with the number of streams. */
 const POLL_REST = { factor: 4, msMin: 1_000, msMax: 10_000 };
-/** The last step looks for further writes this long. */
-const QUIET_MS = 1_000;
-const TOO_MANY = 'more keys have changed than fit into memory';
 
 export class FollowSession {
   readonly #options: FollowOptions;
-  readonly #glob: Glob;
   readonly #ending = new AbortController();
   readonly #comparisonChanged = new Broadcast();
   /** These three exist once `run` has connected. */
@@ -73,7 +56,6 @@ export class FollowSession {
 
   constructor(options: FollowOptions) {
     this.#options = options;
-    this.#glob = new Glob(bytesOfText(options.pattern));
   }
 
   get progress(): FollowProgress {
@@ -89,27 +71,32 @@ export class FollowSession {
    * @param onConnected runs before the first write, once Redis has accepted all that the session needs.
    * @throws RedisError, or an error of the cluster that no retry mends.
    */
-  async run(onConnected: (redis: RedisConnection) => Promise<void>): Promise<FollowEnd> {
-    const { address, tls, mapping, target, collections, clock } = this.#options;
+  async run(onConnected: (redis: RedisConnection, feed: ChangeFeed) => Promise<void>): Promise<FollowEnd> {
+    const { address, tls, mapping, selection, primary, target, collections, clock } = this.#options;
     using feed = await ChangeFeed.open({
       address,
       tls,
-      prefix: this.#glob.prefix,
+      clock,
+      primary,
+      prefix: bytesOfText(selection.prefix),
       onChanged: (name) => this.#noteChange(name),
       onUnknownChange: (reason) => this.#noteUnknownChange(reason),
     });
     using redis = await RedisConnection.open(address, tls);
+    redis.keepAlive(clock);
+    const checkPrimary = async (): Promise<void> => primary.check((await redis.call(['INFO'])) as string);
     const reader = await KeyReader.open(redis, { mapping, collections, clock, onNotice: () => {} });
-    await onConnected(redis);
+    await onConnected(redis, feed);
     this.#feed = feed;
-    this.#sides = { reader, mapping, target, streams: new KnownStreams(redis, clock), clock };
+    this.#sides = { redis, reader, mapping, target, streams: new KnownStreams(redis, clock), clock };
     const copier = (this.#copier = new KeyCopier({
       ...this.#sides,
       groupCalls: () => feed.counts.groupCalls,
+      checkPrimary,
       onDropped: () => this.#noteUnknownChange(TOO_MANY),
     }));
     const followed = this.#follow(copier);
-    const tasks = [followed, this.#compareWhenDue(copier, redis), ...copier.start(this.#ending.signal)];
+    const tasks = [followed, this.#compareWhenDue(copier), ...copier.start(this.#ending.signal)];
     try {
       // The other tasks end only by an error.
       return (await Promise.race(tasks)) as FollowEnd;
@@ -123,13 +110,13 @@ export class FollowSession {
 
   /** The first comparison covers what changes before there is a copier. */
   #noteChange(name: Bytes): void {
-    if (!this.#glob.matches(name)) return;
+    if (!this.#options.selection.has(name)) return;
     if (this.#late === undefined) this.#copier?.add(name);
     else this.#late.names.set(name, true);
   }
 
   #noteUnknownChange(reason: string): void {
-    if (this.#late !== undefined) this.#late.unknownChange ??= reason;
+    if (this.#late !== undefined) this.#late.unknownChanges.add(reason);
     else if (!this.#isComparisonDue) {
       this.#options.onComparing(reason);
       this.#isComparisonDue = true;
@@ -137,7 +124,7 @@ export class FollowSession {
     }
   }
 
-  async #compareWhenDue(copier: KeyCopier, redis: RedisConnection): Promise<void> {
+  async #compareWhenDue(copier: KeyCopier): Promise<void> {
     const { signal } = this.#ending;
     for (;;) {
       while (!this.#isComparisonDue) await this.#comparisonChanged.next(signal);
@@ -145,7 +132,8 @@ export class FollowSession {
       this.#comparedCount = 0;
       copier.losses.clear();
       this.#sides.streams.clear();
-      for await (const names of sortedNames(this.#namesOnBothSides(redis), this.#options)) {
+      this.#options.target.foreign.suspects.clear();
+      for await (const names of sortedNames(namesOnBothSides(this.#sides, this.#options), this.#options)) {
         signal.throwIfAborted();
         for (const name of names) copier.add(name);
         this.#comparedCount += names.length;
@@ -158,13 +146,6 @@ export class FollowSession {
     }
   }
 
-  async *#namesOnBothSides(redis: RedisConnection): AsyncGenerator<readonly Bytes[], void> {
-    yield* scanNames(redis, this.#options);
-    for await (const names of this.#options.target.names()) {
-      yield names.filter((name) => this.#glob.matches(name));
-    }
-  }
-
   async #follow(copier: KeyCopier): Promise<FollowEnd> {
     const { stop, clock } = this.#options;
     const { signal } = this.#ending;
@@ -172,6 +153,7 @@ export class FollowSession {
     while (!stop.aborted) {
       const startMs = clock.monotonicMs();
       await this.#poll(copier);
+      await this.#clearSuspects();
       const restMs = Math.min(POLL_REST.factor * (clock.monotonicMs() - startMs), POLL_REST.msMax);
       await sleep(clock, Math.max(POLL_REST.msMin, restMs), pauseEnd).catch(() => signal.throwIfAborted());
     }
@@ -184,7 +166,11 @@ export class FollowSession {
       await this.#comparisonChanged.next(signal);
     }
     await this.#poll(copier);
-    const late = (this.#late = { names: new NameMap<true>(), before: this.#feed.counts });
+    const late = (this.#late = {
+      names: new NameMap<true>(),
+      before: this.#feed.counts,
+      unknownChanges: new Set<string>(),
+    });
     while (this.#comparedCount !== undefined || this.#isComparisonDue) {
       await this.#comparisonChanged.next(signal);
     }
@@ -192,19 +178,17 @@ export class FollowSession {
     // An upload that ran during the poll may have had a stream from before it.
     await this.#queueStaleStreams(copier);
     await copier.flush(signal);
-    await sleep(this.#options.clock, QUIET_MS, signal);
-    await this.#options.target.untilMeasured();
-    return {
-      lateWrite: await this.#findLateWrite(late),
-      losses: [...copier.losses.entries.values()],
-      doubts: await this.#findDoubts(copier),
-    };
+    const { losses } = copier;
+    return new Verdict({ ...this.#options, sides: this.#sides, feed: this.#feed, losses, late }).reach(
+      signal,
+    );
   }
 
   /** Queues all changes up to now. */
   async #poll(copier: KeyCopier): Promise<void> {
     const { target, streams } = this.#sides;
-    if (await target.check()) this.#noteUnknownChange('a failover has lost writes');
+    const gap = await target.check();
+    if (gap !== undefined) this.#noteUnknownChange(gap);
     const callsBefore = this.#feed.counts.groupCalls;
     await this.#feed.sync();
     if (streams.hasDropped && this.#feed.counts.groupCalls !== callsBefore) this.#noteUnknownChange(TOO_MANY);
@@ -217,34 +201,20 @@ export class FollowSession {
     }
   }
 
-  async #findLateWrite(late: LateChanges): Promise<string | undefined> {
-    const { streams } = this.#sides;
-    await this.#feed.sync();
-    const names = [...late.names.entries.keys()];
-    // The counter has to include the expiry of each of these names.
-    await this.#feed.sync();
-    const { groupCalls, expiredKeys, hasOtherDatabases } = this.#feed.counts;
-    if (late.unknownChange !== undefined) return late.unknownChange;
-    if (late.names.hasDropped || (streams.hasDropped && groupCalls !== late.before.groupCalls)) {
-      return TOO_MANY;
+  /** Forgets the suspects that equal their originals, so that expired keys don't pile up until the last step. */
+  async #clearSuspects(): Promise<void> {
+    const { mapping, target } = this.#sides;
+    const { suspects } = target.foreign;
+    const fresh = [...suspects.entries].flatMap(([key, suspect]) => {
+      const name = suspect.differs ? undefined : mapping.nameOf(key);
+      return name === undefined ? [] : [{ key, name, suspect }];
+    });
+    const names = fresh.map(({ name }) => name);
+    const differing = new Set<Bytes>();
+    for await (const name of differingKeys(names, this.#sides)) differing.add(name);
+    for (const { key, name, suspect } of fresh) {
+      suspect.differs = differing.has(name);
+      if (!suspect.differs && suspects.entries.get(key) === suspect) suspects.delete(key);
     }
-    const name =
-      (await firstDiffering(names, this.#sides)) ??
-      (await streams.findStale(groupCalls)).find(({ differs }) => differs)?.name;
-    if (name !== undefined) return `${shownKey(name)} has changed`;
-    // A job that was pushed and popped meanwhile leaves no difference, but its application is still running.
-    const writtenCount = hasOtherDatabases ? 0 : names.length - (expiredKeys - late.before.expiredKeys);
-    return writtenCount > 0 ? `${counted(writtenCount, 'key')} changed` : undefined;
-  }
-
-  async #findDoubts(copier: KeyCopier): Promise<readonly string[]> {
-    const { target, collections } = this.#options;
-    const hasFieldDeadlines = collections !== undefined && this.#feed.counts.hashesWithFieldDeadlines > 0;
-    return [
-      (await target.check()) && 'a failover has lost some of the last writes',
-      target.mayHaveEvicted && 'a bound of --evict is too small for these keys: raise it',
-      copier.losses.hasDropped && 'more keys were left out than fit into memory',
-      hasFieldDeadlines && FIELD_DEADLINES,
-    ].filter((doubt) => doubt !== false);
   }
 }

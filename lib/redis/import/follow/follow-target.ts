@@ -1,24 +1,27 @@
 /** The cluster, as a follower uses it. Each call outlasts a failover. */
-import { ERROR_KINDS, ShiplogError, isErrorCode, isShiplogError } from '../../../base/errors.ts';
+import { ERROR_KINDS, isErrorCode, isShiplogError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { ImportUpload } from '../../../client/admin/import-upload.ts';
 import type { NodeConnection } from '../../../client/admin/past-calls.ts';
 import { probePrimary } from '../../../client/admin/probe-primary.ts';
 import { ShiplogClient } from '../../../client/admin/shiplog-client.ts';
 import { transportChannel } from '../../../client/admin/transport-channel.ts';
-import type { KeysDocument, KeysOptions, ReadValue } from '../../../client/call-types.ts';
-import { getManyBytes, resultOf } from '../../../client/calls/calls.ts';
-import { httpStatusOf } from '../../../client/errors.ts';
+import type { Change, KeysDocument, KeysOptions, ReadValue } from '../../../client/call-types.ts';
+import { getManyBytes, queryOf, resultOf } from '../../../client/calls/calls.ts';
+import { httpStatusOf, refusalOf } from '../../../client/errors.ts';
 import { Exchange } from '../../../client/request/exchange.ts';
+import { jsonLines } from '../../../client/request/json-lines.ts';
 import { REDIRECT_STATUS } from '../../../client/request/redirect.ts';
 import { TransportError } from '../../../env/network/transport.ts';
-import { sleep } from '../../../env/time/clock.ts';
 import type { AckLevel } from '../../../protocol/ack-level.ts';
+import { isPageKey } from '../../../protocol/pages.ts';
 import { type Position, formatPosition, isLater, parsePosition } from '../../../protocol/position.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { KeyMapping } from '../key-mapping.ts';
 import { type RedisChange, RedisLines } from '../redis-lines.ts';
+import { type Attempt, ForeignChanges } from './foreign-changes.ts';
 import type { Outages } from './outages.ts';
+import type { Selection } from './selection.ts';
 
 export interface FollowTargetOptions {
   readonly node: NodeConnection;
@@ -26,44 +29,43 @@ export interface FollowTargetOptions {
   /** A random text, from which the uploads' ids are made. */
   readonly id: string;
   readonly mapping: KeyMapping;
-  /** All selected keys begin with this text, unless they are stored under a hash. */
-  readonly prefix: string;
+  readonly selection: Selection;
   readonly outages: Outages;
 }
 
-/** What one node says of the bounds that cover the selection. */
-interface Evictions {
-  readonly nodeId: string;
-  readonly evictions: number;
-  readonly isOverfull: boolean;
-  readonly visibleLsn: number;
-  /** `isOverfull` takes account of the writes through this LSN. */
-  readonly measuredLsn: number;
-}
+/** A change, a bare position, or the error that ends a watch. */
+type WatchLine = Partial<Change> & { readonly status?: number };
 
 const TIMEOUT_MS = 15_000;
-const MEASURE_POLL_MS = 100;
+const LOST_WRITES = 'a failover has lost writes';
 
 export class FollowTarget {
+  /** Is up to date after each upload and each `check`. */
+  readonly foreign = new ForeignChanges();
+  /** All selected keys begin with this text, unless they are stored under a hash. */
+  readonly prefix: string;
   readonly #options: FollowTargetOptions;
   /** The position of the last confirmed upload in each epoch that a failover may still cut short. */
   readonly #positions = new Map<number, Position>();
-  /** The primary at the start, and the evictions under the selection that it had counted then. */
-  #start:
-    | { readonly position: string | undefined; readonly nodeId: string; readonly evictions: number }
-    | undefined;
+  #positionBefore: string | undefined;
+  /** `foreign` has the changes through this position. */
+  #watched!: Position;
+  #watching = Promise.resolve();
+  /** Says why the watch has skipped changes since the last `check`. */
+  #gap: string | undefined;
   /** The end of the latest upload. After a failed one, the cluster may not have confirmed it. */
   #end: Position | undefined;
   #hasUploaded = false;
-  #mayHaveEvicted = false;
+  #hasSentHashedKey = false;
 
   constructor(options: FollowTargetOptions) {
     this.#options = options;
+    this.prefix = options.mapping.addedPrefix + options.selection.prefix;
   }
 
   /** The primary's position before the first upload. */
   get positionBefore(): string | undefined {
-    return this.#start?.position;
+    return this.#positionBefore;
   }
 
   /** True once the cluster may have stored a change. */
@@ -75,16 +77,16 @@ export class FollowTarget {
     return this.#end === undefined ? this.positionBefore : formatPosition(this.#end);
   }
 
-  /** True if a bound of `--evict` has removed keys of the selection, or is about to, as far as `check` has seen. */
-  get mayHaveEvicted(): boolean {
-    return this.#mayHaveEvicted;
+  /** True if an undo of `prefix` reverts all uploads, and nothing else. */
+  get isUndoable(): boolean {
+    const { isWholePrefix, isAll } = this.#options.selection;
+    return isWholePrefix && (isAll || !this.#hasSentHashedKey) && !this.foreign.hasOtherWriter;
   }
 
   /** @throws the cluster's error, for example if the token may not write. */
   async begin(): Promise<void> {
-    const primary = await this.#findPrimary();
-    const { nodeId, evictions } = await this.#readEvictions(primary.client);
-    this.#start = { position: primary.position, nodeId, evictions };
+    this.#positionBefore = (await this.#findPrimary()).position;
+    this.#watched = parsePosition(this.#positionBefore!)!;
   }
 
   /**
@@ -92,33 +94,44 @@ export class FollowTarget {
    * @param uploader gives the attempts one id, with which the node stops an earlier attempt that still runs.
    * @throws the error of `changes`, or one of the cluster that no retry mends.
    */
-  async upload(uploader: string, changes: () => AsyncIterator<readonly RedisChange[], void>): Promise<void> {
+  async upload(uploader: string, changes: () => AsyncIterable<readonly RedisChange[], void>): Promise<void> {
     const { node, id, ack } = this.#options;
     await this.#retrying(async () => {
+      const attempt = this.foreign.beginAttempt();
       const upload = new ImportUpload({
         ...node,
         id: `${id}-${uploader}`,
         skip: 0,
         ...(ack !== undefined && { ack }),
-        lines: new RedisLines(node.clock).chunks(changes(), () => {}),
+        lines: new RedisLines(node.clock).chunks(this.#noting(attempt, changes()), () => {}),
       });
-      const { account, error } = await upload.run();
+      const { account, error } = await upload.run().catch((cause: unknown) => {
+        this.foreign.noteFailure(attempt);
+        throw cause;
+      });
       this.#hasUploaded ||=
         account.lines > 0 || !account.isExact || account.uncertainThroughLine !== undefined;
       const position = parsePosition(account.position ?? '');
       if (position !== undefined && (this.#end === undefined || isLater(position, this.#end))) {
         this.#end = position;
       }
-      if (error !== undefined) throw error;
+      if (error !== undefined) {
+        this.foreign.noteFailure(attempt);
+        throw error;
+      }
+      attempt.throughLsn = position?.lsn ?? 0;
       this.#notePosition(position);
     });
+    await this.#catchUp();
   }
 
-  /** Yields the names under the selection's prefix, and all that are stored under a hash. */
+  /** Yields the selected names that the cluster has. */
   async *names(): AsyncGenerator<readonly Bytes[], void> {
-    const { mapping, prefix } = this.#options;
-    for await (const { keys } of this.#pages({ prefix })) {
-      yield keys.flatMap(({ key }) => mapping.nameOf(key) ?? []);
+    const { mapping, selection } = this.#options;
+    const selected = (name: Bytes | undefined): Bytes[] =>
+      name !== undefined && selection.has(name) ? [name] : [];
+    for await (const { keys } of this.#pages({ prefix: this.prefix })) {
+      yield keys.flatMap(({ key }) => selected(mapping.nameOf(key)));
     }
     const { layout } = mapping;
     if (layout === undefined) return;
@@ -127,11 +140,21 @@ export class FollowTarget {
       values: true,
       bytes: 'base64',
     })) {
-      yield keys.flatMap(
-        ({ key, value, base64 }) =>
-          layout.keyIn(key, base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64')) ?? [],
+      yield keys.flatMap(({ key, value, base64 }) =>
+        selected(
+          layout.keyIn(key, base64 === undefined ? Buffer.from(value!) : Buffer.from(base64, 'base64')),
+        ),
       );
     }
+  }
+
+  async countKeys(): Promise<number> {
+    if (this.#options.selection.isAll) {
+      return this.#askPrimary((client) => client.countKeys({ prefix: this.prefix }));
+    }
+    let count = 0;
+    for await (const names of this.names()) count += names.length;
+    return count;
   }
 
   /** Yields each key's row in turn. */
@@ -148,40 +171,78 @@ export class FollowTarget {
     }
   }
 
-  /**
-   * Resolves once `check` would notice that the uploads so far exceed a bound. The size of a prefix includes only
-   * what SQLite has applied, and a large table collects writes for some seconds.
-   */
-  untilMeasured(): Promise<void> {
-    const { clock } = this.#options.node;
-    return this.#askPrimary(async (client) => {
-      const endMs = clock.monotonicMs() + TIMEOUT_MS;
-      const first = await this.#readEvictions(client);
-      for (let last = first; last.measuredLsn < first.visibleLsn; last = await this.#readEvictions(client)) {
-        if (clock.monotonicMs() > endMs) {
-          throw new ShiplogError(
-            'overloaded',
-            'the primary has not yet measured the copy against its bounds',
-          );
-        }
-        await sleep(clock, MEASURE_POLL_MS);
-      }
-    });
-  }
-
-  /** Notes evictions, and returns true if a failover has lost a confirmed upload. */
-  async check(): Promise<boolean> {
-    const { nodeId, evictions, isOverfull } = await this.#askPrimary((client) => this.#readEvictions(client));
-    // Another node's count may be from an earlier term as the primary, but nothing tells.
-    this.#mayHaveEvicted ||=
-      isOverfull || evictions > (nodeId === this.#start!.nodeId ? this.#start!.evictions : 0);
-    let hasLost = false;
+  /** Returns a reason if any key of the copy may have changed since the last call, unnoticed by `foreign`. */
+  async check(): Promise<string | undefined> {
+    await this.#catchUp();
+    let reason = this.#gap;
+    this.#gap = undefined;
     for (const [index, position] of this.#latestFirst().entries()) {
       const isKept = await this.#askPrimary((client) => this.#isInHistory(client, position));
       if (index > 0 || !isKept) this.#positions.delete(position.epochNumber);
-      hasLost ||= !isKept;
+      if (!isKept) reason = LOST_WRITES;
     }
-    return hasLost;
+    return reason;
+  }
+
+  async *#noting(
+    attempt: Attempt,
+    groups: AsyncIterable<readonly RedisChange[], void>,
+  ): AsyncGenerator<readonly RedisChange[], void> {
+    for await (const changes of groups) {
+      this.foreign.noteSent(attempt, changes);
+      this.#hasSentHashedKey ||= changes.some(({ key }) => this.#isHashed(key));
+      yield changes;
+    }
+  }
+
+  /** Passes the selection's changes up to now to `foreign`. The calls take turns, so that none is noted twice. */
+  #catchUp(): Promise<void> {
+    const catchUp = async (): Promise<void> => {
+      const { client, position } = await this.#findPrimary();
+      const now = parsePosition(position!)!;
+      try {
+        while (isLater(now, this.#watched)) await this.#watch(client.url, now);
+      } catch (error) {
+        if (isShiplogError(error, 'position-lost')) this.#gap = LOST_WRITES;
+        else if (!isShiplogError(error, 'position-compacted')) throw error;
+        this.#gap ??= "the primary's log no longer has all changes of the copy";
+        this.#watched = now;
+      }
+      this.foreign.notePassed(this.#watched.lsn);
+    };
+    return (this.#watching = this.#watching.then(() => this.#retrying(catchUp)));
+  }
+
+  async #watch(url: string, through: Position): Promise<void> {
+    const { mapping, selection, node } = this.#options;
+    const prefix = [this.prefix, ...(mapping.layout === undefined ? [] : [mapping.layout.hashedPrefix])];
+    const query = queryOf({ prefix, values: false, after: formatPosition(this.#watched), wait: '10ms' });
+    const limits = { headMs: TIMEOUT_MS, idleMs: TIMEOUT_MS };
+    const exchange = new Exchange(transportChannel(node.transport, node.clock), url, limits);
+    await exchange.sendExpectingOk({ method: 'GET', target: `/watch${query}` });
+    // After a break, the node repeats a batch whose last line, which has the position, did not arrive.
+    const batch: Change[] = [];
+    for await (const line of jsonLines(exchange.chunks()) as AsyncIterable<WatchLine>) {
+      if (line.status !== undefined) throw refusalOf(line.status, JSON.stringify(line));
+      if (line.key !== undefined) batch.push(line as Change);
+      if (line.position === undefined) continue;
+      this.#watched = parsePosition(line.position)!;
+      for (const change of batch.splice(0)) {
+        if (isPageKey(change.key)) continue;
+        const name = mapping.nameOf(change.key);
+        // Only the value of a hashed key tells its name.
+        if (name === undefined ? this.#isHashed(change.key) : selection.has(name)) {
+          this.foreign.noteChange(change);
+        }
+      }
+      this.foreign.notePassed(this.#watched.lsn);
+      if (!isLater(through, this.#watched)) return;
+    }
+  }
+
+  #isHashed(key: string): boolean {
+    const { layout } = this.#options.mapping;
+    return layout !== undefined && key.startsWith(layout.hashedPrefix);
   }
 
   async *#pages(range: KeysOptions): AsyncGenerator<KeysDocument, void> {
@@ -205,27 +266,10 @@ export class FollowTarget {
     return resultOf(call, exchange);
   }
 
-  async #readEvictions(client: ShiplogClient): Promise<Evictions> {
-    const selected = this.#options.prefix;
-    const { nodeId, positions, bounds = [] } = await client.status();
-    const overlapping = bounds.filter(
-      ({ prefix }) => prefix.startsWith(selected) || selected.startsWith(prefix),
-    );
-    const lsnOf = (position: string): number => parsePosition(position)!.lsn;
-    const measuredLsn = overlapping.some(({ isCounting }) => isCounting) ? -1 : lsnOf(positions.applied);
-    return {
-      nodeId,
-      evictions: overlapping.reduce((sum, { evictedKeys }) => sum + evictedKeys, 0),
-      isOverfull: overlapping.some(({ usedBytes, boundBytes }) => usedBytes > boundBytes),
-      visibleLsn: lsnOf(positions.visible),
-      measuredLsn: overlapping.length === 0 ? Infinity : measuredLsn,
-    };
-  }
-
   async #isInHistory(client: ShiplogClient, position: Position): Promise<boolean> {
     try {
       // Any key serves that the token may read.
-      await client.getBytes(`${this.#options.prefix}~`, { min: formatPosition(position) });
+      await client.getBytes(`${this.prefix}~`, { min: formatPosition(position) });
       return true;
     } catch (error) {
       if (isShiplogError(error, 'position-lost')) return false;
@@ -243,7 +287,7 @@ export class FollowTarget {
     return [...this.#positions.values()].sort((one, other) => other.epochNumber - one.epochNumber);
   }
 
-  /** A replica may lag, counts no evictions, and may not have learnt of a failover yet. */
+  /** A replica may lag, and may not have learnt of a failover yet. */
   #askPrimary<Result>(question: (client: ShiplogClient) => Promise<Result>): Promise<Result> {
     return this.#retrying(async () => question((await this.#findPrimary()).client));
   }

@@ -1,13 +1,15 @@
 /** Runs one `FollowSession` after another, until one of them has made the last step. */
 import { ShiplogError } from '../../../base/errors.ts';
-import { Glob } from '../../evaluator/commands/glob.ts';
 import { bytesOfText } from '../../evaluator/resp/reply.ts';
 import { shownKey } from '../key-notice.ts';
 import { nameOf } from '../redis-address.ts';
 import { type RedisConnection, RedisError } from '../redis-connection.ts';
 import { noteOtherDatabases, noteSettings } from '../server-notices.ts';
-import { type FollowEnd, type FollowOptions, type FollowProgress, FollowSession } from './follow-session.ts';
+import type { ChangeFeed } from './change-feed.ts';
+import { type FollowOptions, type FollowProgress, FollowSession } from './follow-session.ts';
 import type { Outages } from './outages.ts';
+import { SENTINEL_CHANNEL } from './site-primary.ts';
+import type { FollowEnd } from './verdict.ts';
 
 export interface FollowerOptions extends FollowOptions {
   readonly outages: Outages;
@@ -31,13 +33,15 @@ export class Follower {
 
   /** @throws RedisError, or the cluster's error. */
   run(): Promise<FollowEnd> {
-    const { outages, onComparing } = this.#options;
+    const { outages, primary, onComparing } = this.#options;
     const attempt = async (): Promise<FollowEnd> => {
       const session = new FollowSession(this.#options);
       try {
-        return await session.run(async (redis) => {
-          if (this.#hasBegun) onComparing('the connection to Redis is back');
-          else await this.#begin(redis);
+        return await session.run(async (redis, feed) => {
+          if (this.#hasBegun) {
+            primary.checkReconnection();
+            onComparing('the connection to Redis is back');
+          } else await this.#begin(redis, feed);
           this.#session = session;
         });
       } finally {
@@ -47,8 +51,14 @@ export class Follower {
     return outages.retrying(attempt, isTransient);
   }
 
-  async #begin(redis: RedisConnection): Promise<void> {
-    const { address, target, outages, mayReplace } = this.#options;
+  async #begin(redis: RedisConnection, feed: ChangeFeed): Promise<void> {
+    const { address, target, outages, notices, mayReplace } = this.#options;
+    if (!feed.isSubscriber) {
+      notices.add(
+        "SUBSCRIBE is refused, so Redis can run out of memory if this command stalls, and Sentinel's failovers are noticed late",
+        `allow the user +subscribe &${SENTINEL_CHANNEL}`,
+      );
+    }
     noteOtherDatabases([await redis.tryCall(['INFO', 'keyspace'])], this.#options);
     await noteSettings(redis, address, this.#options);
     await target.begin();
@@ -58,10 +68,8 @@ export class Follower {
   }
 
   async #refuseOtherKeys(redis: RedisConnection): Promise<void> {
-    const { address, pattern, target, mapping } = this.#options;
-    const glob = new Glob(bytesOfText(pattern));
-    for await (const page of target.names()) {
-      const names = page.filter((name) => glob.matches(name));
+    const { address, target, mapping } = this.#options;
+    for await (const names of target.names()) {
       const types = await redis.pipeline(names.map((name) => ['TYPE', name]));
       const other = names.find((_, index) => typeof types[index] !== 'string' || types[index] === 'none');
       if (other === undefined) continue;

@@ -6,20 +6,22 @@ import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { KeyMapping } from '../key-mapping.ts';
 import type { KeyNotice } from '../key-notice.ts';
 import type { KeyReader } from '../key-reader.ts';
+import { pagesOf } from '../name-pages.ts';
 import type { RedisChange } from '../redis-lines.ts';
-import { pagesOf } from '../redis-scan.ts';
 import { CopyQueue } from './copy-queue.ts';
 import type { FollowTarget } from './follow-target.ts';
-import type { KnownStreams } from './known-streams.ts';
+import { type CopiedStream, type KnownStreams, digestOf } from './known-streams.ts';
 import { NameMap } from './name-map.ts';
 
 export interface KeyCopierOptions {
   readonly reader: KeyReader;
   readonly mapping: KeyMapping;
-  readonly target: FollowTarget;
+  readonly target: Pick<FollowTarget, 'upload'>;
   readonly streams: KnownStreams;
   readonly clock: Clock;
   readonly groupCalls: () => number;
+  /** Throws unless all that was read so far came from the site's primary. */
+  readonly checkPrimary: () => Promise<void>;
   /** Is called if a key is not queued, for lack of memory. */
   readonly onDropped: () => void;
 }
@@ -28,7 +30,7 @@ export interface KeyCopierOptions {
 interface Findings {
   readonly large: Set<Bytes>;
   readonly losses: Map<Bytes, KeyNotice>;
-  readonly fingerprints: Map<Bytes, string>;
+  readonly streams: Map<Bytes, Omit<CopiedStream, 'groupCalls'>>;
 }
 
 const UPLOAD_KEYS = 50_000;
@@ -89,6 +91,7 @@ export class KeyCopier {
     const queue = this.#ordinary;
     while (!signal.aborted) {
       const taken = queue.take(UPLOAD_KEYS);
+      // The other uploader may hold an older value of such a key, and store it after this one's.
       const alreadyLarge = new Set(taken.keys().filter((name) => this.#large.has(name)));
       const { large } = await this.#copy(
         'ordinary',
@@ -127,11 +130,11 @@ export class KeyCopier {
     await target.upload(uploader, () => this.#changesOf(names, (findings = noFindings()), uploader));
     for (const name of names) {
       if (findings.large.has(name)) continue;
-      const [loss, fingerprint] = [findings.losses.get(name), findings.fingerprints.get(name)];
+      const [loss, stream] = [findings.losses.get(name), findings.streams.get(name)];
       if (loss === undefined) this.losses.delete(name);
       else this.losses.set(name, loss);
-      if (fingerprint === undefined) streams.delete(name);
-      else streams.set(name, { fingerprint, groupCalls });
+      if (stream === undefined) streams.delete(name);
+      else streams.set(name, { ...stream, groupCalls });
     }
     return findings;
   }
@@ -139,10 +142,10 @@ export class KeyCopier {
   /** A key that Redis no longer has, or that is left out now, is deleted. */
   async *#changesOf(
     names: readonly Bytes[],
-    { large, losses, fingerprints }: Findings,
+    { large, losses, streams }: Findings,
     uploader: 'ordinary' | 'large',
   ): AsyncGenerator<readonly RedisChange[], void> {
-    const { mapping } = this.#options;
+    const { mapping, checkPrimary } = this.#options;
     const deletes: RedisChange[] = [];
     const reader = this.#options.reader.with({
       onLarge: uploader === 'ordinary' ? (name) => large.add(name) : undefined,
@@ -155,11 +158,16 @@ export class KeyCopier {
       },
     });
     for await (const entries of reader.read(pagesOf(names))) {
-      for (const { stream } of entries) {
-        if (stream !== undefined) fingerprints.set(stream.name, stream.fingerprint);
+      for (const { stream, value } of entries) {
+        if (stream !== undefined) {
+          streams.set(stream.name, { fingerprint: stream.fingerprint, digest: digestOf(value) });
+        }
       }
-      yield [...deletes.splice(0), ...entries];
+      const changes = [...deletes.splice(0), ...entries];
+      await checkPrimary();
+      yield changes;
     }
+    await checkPrimary();
     yield deletes;
   }
 
@@ -173,5 +181,5 @@ export class KeyCopier {
 }
 
 function noFindings(): Findings {
-  return { large: new Set(), losses: new Map(), fingerprints: new Map() };
+  return { large: new Set(), losses: new Map(), streams: new Map() };
 }

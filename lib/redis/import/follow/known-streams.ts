@@ -1,4 +1,5 @@
 /** Finds the streams whose consumer groups or last id have changed since their copy. Tracking tells neither. */
+import { hash } from 'node:crypto';
 import type { Clock } from '../../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { RedisConnection } from '../redis-connection.ts';
@@ -8,6 +9,8 @@ import { NameMap } from './name-map.ts';
 
 export interface CopiedStream {
   readonly fingerprint: string;
+  /** The result of `digestOf` for the row that was stored. */
+  readonly digest: string;
   /** `ServerCounts.groupCalls` from before the stream was last read. */
   readonly groupCalls: number;
 }
@@ -19,6 +22,10 @@ export interface StaleStream {
 }
 
 const CONCURRENT_CHECKS = 32;
+
+export function digestOf(value: Bytes): string {
+  return hash('sha256', value, 'base64');
+}
 
 export class KnownStreams extends NameMap<CopiedStream> {
   readonly #connection: RedisConnection;
@@ -39,7 +46,7 @@ export class KnownStreams extends NameMap<CopiedStream> {
         const { fingerprint, hasGroups } = await this.#read(name);
         const differs = fingerprint !== copied.fingerprint;
         if (differs || hasGroups) stale.push({ name, differs });
-        else if (this.entries.get(name) === copied) this.set(name, { fingerprint, groupCalls });
+        else if (this.entries.get(name) === copied) this.set(name, { ...copied, groupCalls });
       }
     };
     await Promise.all(Array.from({ length: CONCURRENT_CHECKS }, checkSome));
