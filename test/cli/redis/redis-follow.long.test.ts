@@ -376,6 +376,8 @@ describe('shiplog import redis://… --follow', () => {
     await using following = new Following(strict.url, [node], []);
     await following.caughtUp();
     await once(connect(strict.port, '127.0.0.1').resume(), 'close');
+    using send = await callerOf(strict.url);
+    await send('SET', 'a', '1');
     expect(await following.stop(), following.stderr).to.equal(0);
     expect(following.stderr).not.to.include('the connection to Redis is back');
   });
