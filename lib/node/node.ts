@@ -159,10 +159,11 @@ export class Node implements NodeApi {
     });
     // Exports keep their temporary copies in the snapshot directory. It is emptied at each start, so leftover
     // copies are removed.
-    this.#data = createDataServices(host, {
-      disk: environment.disk,
-      directory: directory.snapshotDirectory,
-    });
+    this.#data = createDataServices(
+      host,
+      { disk: environment.disk, directory: directory.snapshotDirectory },
+      (key, value) => generation.current?.extension?.importedFormOf(key, value),
+    );
     this.reads = this.#data.reads;
     this.fills = this.#data.fills;
     this.current = this.#data.current;

@@ -5,6 +5,7 @@ import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
 import { CurrentReads, type CurrentReadsHost } from './current-reads.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
+import type { StoredFormOf } from './import/import-api.ts';
 import { Imports } from './import/imports.ts';
 import { type PastHost, PastService } from './past-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
@@ -37,7 +38,11 @@ export interface DataServices {
   readonly reservations: KeyReservations;
 }
 
-export function createDataServices(host: DataHost, exports: TableExportsOptions): DataServices {
+export function createDataServices(
+  host: DataHost,
+  exports: TableExportsOptions,
+  storedFormOf: StoredFormOf,
+): DataServices {
   const awaited = new AwaitedPositions(host);
   const reads = new ReadService(host, awaited, new TableExports(exports));
   const routing = new WriteRouter(host, awaited);
@@ -51,7 +56,7 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
     writes,
     routing,
     watches: new Watches(host, reads),
-    imports: new Imports({ reads, writes }, host.clock),
+    imports: new Imports({ reads, writes, storedFormOf }, host.clock),
     past: new PastService(host, writes),
     admission,
     reservations,

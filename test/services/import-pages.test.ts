@@ -2,6 +2,8 @@ import { expect } from 'chai';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import type { ShiplogError } from '../../lib/base/errors.ts';
 import { MIB } from '../../lib/base/limits.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
+import { InputPages, OPEN_ROOTS_MAX } from '../../lib/services/import/input-pages.ts';
 import { executeBatch } from '../../lib/services/write-api.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
@@ -81,5 +83,34 @@ describe('an import of a large collection', () => {
       expect(lines).to.equal(rows.length);
       expect(['a', 'k', 'z'].map((key) => primary.get(key))).to.deep.equal(['1', undefined, '2']);
     });
+
+    it(`does not take an earlier copy for a page that is ${what}`, async () => {
+      await load([root, ...pages]);
+      const lsn = lsnOf(root);
+      for (const rows of [
+        [root, ...damaged, last],
+        [...damaged, root, last],
+      ]) {
+        const { lines, error } = await load(rows);
+        expect(error?.message).to.include('pages are missing from the input, or were edited there');
+        expect(error?.extra).to.deep.include({ damaged: ['k'] });
+        expect([lines, lsnOf(root)]).to.deep.equal([rows.length, lsn]);
+      }
+    });
   }
+
+  it('remembers the pages of a collection only until its root, and of few collections without one', () => {
+    const input = new InputPages();
+    for (const { key, value } of pages) input.add(key, value);
+    expect(input.bytes).to.be.above(0);
+    expect([input.close('k', root.value), input.bytes]).to.deep.equal([true, 0]);
+    for (const { key, value } of pages) input.add(key, value);
+    for (let index = 0; index < OPEN_ROOTS_MAX; index += 1) input.add(index + pages[1]!.key, pages[1]!.value);
+    expect(input.close('k', root.value)).to.equal(false);
+  });
+
+  it('skips a small collection that is nested too deeply to be one', async () => {
+    const value = `${typeMarkOf('set')}${'['.repeat(100_000)}${']'.repeat(100_000)}}`;
+    expect((await load([{ key: 'k', value }])).error?.message).to.include('no longer a valid set');
+  });
 });

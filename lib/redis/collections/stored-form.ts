@@ -1,8 +1,9 @@
 /**
- * Checks a value that `set` or `edit` is about to write. A gateway reads a collection only in the layout of
+ * Checks a value that `set`, `edit` or an import is about to write. A gateway reads a collection only in the layout of
  * lib/redis/evaluator/stored/FORMAT.md, but tools such as jq lay JSON out in their own way.
  */
 import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
 import { isCount, metadataIn } from '../evaluator/stored/group-format.ts';
 import { bytesOfValue } from '../evaluator/stored/key-layout.ts';
@@ -20,7 +21,6 @@ import {
   decodeMembers,
   encodeCollection,
   expectForm,
-  textOf,
 } from '../evaluator/stored/stored-value.ts';
 import { parseId } from '../evaluator/commands/stream-ids.ts';
 import { prefixOfHashedKey } from '../protocol/collection-document.ts';
@@ -31,12 +31,19 @@ import {
   markedTypeOf,
   typeMarkOf,
 } from '../../protocol/collection-mark.ts';
+import { type DocumentShape, parseJsonObject } from '../../protocol/json-document.ts';
 import { beginsLikeRoot, isPageKey } from '../../protocol/pages.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
 import { areSound, layOutGroups, wholeGroupsOf } from './stream-groups.ts';
 
 /** Matches the start of a JSON object up to its first name, or up to the last one if `jq -S` has sorted a stream. */
 const OPENING = /^\s*\{\s*(?:(?:"lastId"|"entriesAdded"[^]*?"topId")\s*:\s*"[^"]*"\s*,\s*)?("[^"]*")\s*:/;
+
+/** The deepest part of a collection is a binary string within a member. */
+const SHAPE: DocumentShape = { depthMax: 4, entriesMax: LIMITS.valueBytesMax / 2 };
+
+/** The end of a consumer's line: a lower bound of its pending ids, which `laidOut` may raise. */
+const LOWER_BOUND = /(?<=\d),"\d+-\d+"\](?=,?\n)/g;
 
 const ADVICE: Readonly<Record<MarkedType, string>> = {
   hash: 'each name and value needs quotation marks, and no name may stand twice',
@@ -65,7 +72,7 @@ export function storedFormOf(key: string, value: Value): Value {
     const name = bytes.slice(0, bytes.length - content.length);
     return valueOf(Buffer.from(name + laidOut(type, content), 'latin1'));
   } catch (error) {
-    if (!(error instanceof SyntaxError || error instanceof ReplyError)) throw error;
+    if (![SyntaxError, ReplyError, ShiplogError].some((kind) => error instanceof kind)) throw error;
     const ofEmpty = type === 'stream' ? '' : `; to empty the ${type}, delete its key`;
     const advice = type === 'stream' && content.includes('"topId"') ? GROUPS_ADVICE : ADVICE[type];
     const message = `the text is no longer a valid ${type}, so nothing was written: ${advice}${ofEmpty}`;
@@ -73,14 +80,22 @@ export function storedFormOf(key: string, value: Value): Value {
   }
 }
 
+/** Works like `storedFormOf`, but keeps every byte of an unedited export. */
+export function importedFormOf(key: string, value: string): Value {
+  const stored = storedFormOf(key, value);
+  const isSame =
+    stored === value || String(stored).replace(LOWER_BOUND, '') === value.replace(LOWER_BOUND, '');
+  return isSame ? value : stored;
+}
+
 /** A gateway stores a long key under its hash, and puts the real name into the first line of the value. */
 export function withoutName(key: string, value: string): string {
   return prefixOfHashedKey(key) === undefined ? value : value.slice(value.indexOf('\n') + 1);
 }
 
-/** @throws SyntaxError, or ReplyError for a stream's id. */
+/** @throws SyntaxError, ShiplogError for invalid JSON, or ReplyError for a stream's id. */
 function laidOut(type: MarkedType, content: Bytes): Bytes {
-  const { lastId, ...fields } = JSON.parse(textOf(content)) as Readonly<Record<string, unknown>>;
+  const { lastId, ...fields } = parseJsonObject(Buffer.from(content, 'latin1'), 'the value', SHAPE);
   if (type === 'stream' && lastId === undefined && 'groups' in fields) return withGroups(fields);
   const [members, ...others] = Object.values(fields);
   expectForm(Array.isArray(members) && others.length === 0 && (type === 'stream' || lastId === undefined));

@@ -3,6 +3,7 @@ import type { BodyBudget } from '../../base/body-budget.ts';
 import type { ShiplogError } from '../../base/errors.ts';
 import type { UnderQuota, WriteDurability } from '../write-api.ts';
 import type { Position } from '../../protocol/position.ts';
+import type { Value } from '../../protocol/value.ts';
 
 export interface ImportOptions extends UnderQuota {
   /** The client can ask for the import's outcome by this id later. */
@@ -73,3 +74,9 @@ export interface NodeImports {
   /** Returns the URL of the node that has the account of this import, if this node has forwarded it. */
   forwardedTo(id: string): string | undefined;
 }
+
+/**
+ * Lets the node's extension check a value in one of its own formats, which a user may have edited. Returns undefined
+ * for any other value. The promise has the value to store, or rejects with `bad-request` if the value is invalid.
+ */
+export type StoredFormOf = (key: string, value: Value) => Promise<Value> | undefined;

@@ -5,7 +5,7 @@
 import { counted } from '../../base/counted.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { EXPORT_FORMAT } from '../../protocol/export-document.ts';
-import { KIB } from '../../base/limits.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
 import {
   type DocumentShape,
   type JsonObject,
@@ -83,6 +83,15 @@ export class ImportLines {
     return operationOf(fields);
   }
 
+  /** Counts the next line, which is too long to be passed to `take`, and returns the error for it. */
+  refuseOverlong(): ShiplogError {
+    this.#line += 1;
+    return new ShiplogError(
+      'value-too-large',
+      `the line has more than ${LIMITS.importLineBytesMax} bytes, more than any key and value take`,
+    );
+  }
+
   /**
    * Checks that the input was complete. Call this after the last line.
    * @throws ShiplogError `export-incomplete`, or `bad-request` if there were too few lines.
@@ -133,7 +142,8 @@ export class ImportLines {
         if (count !== keys) {
           throw new ShiplogError(
             'export-incomplete',
-            `the export counts ${shown(count)} keys, here are ${keys}: lines are missing, or were added`,
+            `the export counts ${shown(count)} keys, here are ${keys}: lines are missing, or were added. ` +
+              'If that is on purpose, remove its first and last line too',
           );
         }
         this.#hasFooter = true;

@@ -7,14 +7,15 @@
  *
  * An export lists a large collection's root before its pages, but the primary accepts a root only after them.
  * So the import delays each root until its pages are written. Until then their lines don't count as imported,
- * and a resumed import sends them again. A root that still lacks pages is skipped, and the import ends with a
- * failure that names it.
+ * and a resumed import sends them again. A root whose pages are missing from the input, or were edited there, is
+ * skipped, and so is a small collection that is invalid. The import then ends with a failure that names them.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
 import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
+import { valueTooLarge } from '../../protocol/json-document.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
 import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
@@ -23,9 +24,11 @@ import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { Reads } from '../read-api.ts';
 import type { PageHold } from '../../write/pages/page-keeper.ts';
 import { type BatchWrite, type Writes, executeBatch } from '../write-api.ts';
-import type { ImportOptions, RunningImport } from './import-api.ts';
+import type { ImportOptions, RunningImport, StoredFormOf } from './import-api.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
+import type { Value } from '../../protocol/value.ts';
 import { ImportLines } from './import-lines.ts';
+import { InputPages, OPEN_ROOTS_MAX } from './input-pages.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 
 interface LineWrite extends BatchWrite {
@@ -39,10 +42,18 @@ interface PendingBatch {
   throughLine: number;
 }
 
+type Put = Extract<RequestedOperation, { readonly value: Value }>;
+
 interface WaitingRoot {
-  readonly operation: RequestedOperation;
+  readonly operation: Put;
   readonly bytes: number;
   readonly line: number;
+}
+
+interface SkippedLine {
+  readonly key: string;
+  readonly line: number;
+  readonly reason: string;
 }
 
 /** Explains why an import ended before the end of its body. */
@@ -60,16 +71,14 @@ interface ImportFailure {
  */
 const DELETE_BYTES = 8 * KIB;
 
-/**
- * Limits how many large collections an import pins at a time. A real export needs few, but a file of pages
- * without their roots must not fill the memory.
- */
-const HELD_ROOTS_MAX = 4_096;
 const NAMED_KEYS_MAX = 10;
+const LACKS_PAGES =
+  'pages are missing from the input, or were edited there: change a large collection with a Redis client';
 
 export interface ImportingNode {
   readonly reads: Pick<Reads, 'visiblePosition'>;
   readonly writes: Pick<Writes, 'execute' | 'untilBacklogApplied' | 'holdPages'>;
+  readonly storedFormOf: StoredFormOf;
 }
 
 export class ImportRun implements RunningImport {
@@ -87,10 +96,11 @@ export class ImportRun implements RunningImport {
    * The roots of the large collections whose pages may still follow. Each key begins with the key before it.
    */
   readonly #roots: WaitingRoot[] = [];
+  readonly #pages = new InputPages();
   /** This begins with the first page. */
   #hold: PageHold | undefined;
   /** The first few lines that were skipped because they would damage a collection, and the number of all. */
-  readonly #skipped = { count: 0, first: [] as { readonly key: string; readonly line: number }[] };
+  readonly #skipped = { count: 0, first: [] as SkippedLine[] };
   #inFlightBytes = 0;
   #isRead = false;
   #failure: ImportFailure | undefined;
@@ -109,6 +119,7 @@ export class ImportRun implements RunningImport {
     this.#memory = options.budget.open();
     this.#splitter = new LineSplitter({
       lineBytesMax: LIMITS.importLineBytesMax,
+      tooLong: () => this.#lines.refuseOverlong(),
       reserve: (bytes) => this.#reserve(bytes),
     });
     this.#durableLines = options.skip;
@@ -161,7 +172,7 @@ export class ImportRun implements RunningImport {
       count === 0
         ? known.message
         : `skipped ${counted(count, 'damaged collection')} (${damaged.map((key) => JSON.stringify(key)).join(', ')}), ` +
-          `for which the input lacks pages; ${known.message}`;
+          `whose keys stay as they were; in the first, ${first[0]!.reason}; ${known.message}`;
     const extra = {
       ...known.extra,
       lines: this.#durableLines,
@@ -221,12 +232,38 @@ export class ImportRun implements RunningImport {
 
   #takeOperation(operation: RequestedOperation, bytes: number): Promise<void> | undefined {
     const { line } = this.#lines;
-    if (isPageKey(operation.key)) this.#holdPagesOf(splitPageKey(operation.key).rootKey);
-    else if ('value' in operation && hasIndex(operation.value)) {
-      this.#roots.push({ operation, bytes, line });
-      this.#reserve(this.#lineBytes);
-      return undefined;
+    if (isPageKey(operation.key)) {
+      // An edited page is not reported by itself: the root that needs it is skipped.
+      if ('value' in operation && !this.#pages.add(operation.key, operation.value)) return undefined;
+      this.#holdPagesOf(splitPageKey(operation.key).rootKey);
+    } else if ('value' in operation) {
+      if (hasIndex(operation.value)) {
+        this.#roots.push({ operation, bytes, line });
+        this.#reserve(this.#lineBytes);
+        return undefined;
+      }
+      const storedForm = this.#node.storedFormOf(operation.key, operation.value);
+      if (storedForm !== undefined) return this.#takeChecked(operation, storedForm, bytes);
     }
+    return this.#add(operation, bytes);
+  }
+
+  async #takeChecked(operation: Put, storedForm: Promise<Value>, bytes: number): Promise<void> {
+    let value: Value;
+    try {
+      value = await storedForm;
+    } catch (error) {
+      if (!isShiplogError(error, 'bad-request')) throw error;
+      return this.#noteSkipped(operation, this.#lines.line, error.message);
+    }
+    this.#throwIfFailed();
+    const valueBytes = Buffer.byteLength(value);
+    if (valueBytes > LIMITS.valueBytesMax) throw valueTooLarge(`${valueBytes} bytes in its stored form`);
+    await this.#add({ ...operation, value }, bytes + valueBytes - Buffer.byteLength(operation.value));
+  }
+
+  #add(operation: RequestedOperation, bytes: number): Promise<void> | undefined {
+    const { line } = this.#lines;
     const write = { operation, condition: {}, line };
     if (!this.#fits(bytes)) return this.#untilSpace(bytes).then(() => this.#gather(write, bytes, line));
     this.#gather(write, bytes, line);
@@ -236,7 +273,7 @@ export class ImportRun implements RunningImport {
   #holdPagesOf(rootKey: string): void {
     const { roots } = (this.#hold ??= this.#node.writes.holdPages());
     roots.add(rootKey);
-    if (roots.size > HELD_ROOTS_MAX) roots.delete(roots.values().next().value!);
+    if (roots.size > OPEN_ROOTS_MAX) roots.delete(roots.values().next().value!);
   }
 
   /** Passes on the roots whose pages can't follow `nextKey`, or all of them at the end of the input. */
@@ -247,6 +284,10 @@ export class ImportRun implements RunningImport {
       await this.#untilSpace(bytes);
       this.#throwIfFailed();
       this.#roots.pop();
+      if (!this.#pages.close(operation.key, operation.value)) {
+        this.#noteSkipped(operation, line, LACKS_PAGES);
+        continue;
+      }
       this.#gather(
         { operation, condition: {}, line },
         bytes,
@@ -340,21 +381,19 @@ export class ImportRun implements RunningImport {
       } catch (error) {
         if (!isShiplogError(error, 'damages-collection')) throw error;
         const refused = writes.findLast(({ operation }) => operation.key === error.extra['key'])!;
-        this.#noteSkipped(refused);
+        this.#noteSkipped(refused.operation, refused.line, error.message);
         writes = writes.filter((write) => write !== refused);
       }
     }
     return null;
   }
 
-  /**
-   * Notes a rejected line. A corrupt page is not reported by itself: a root that needs it is rejected too.
-   */
-  #noteSkipped({ operation: { kind, key }, line }: LineWrite): void {
+  /** Notes a rejected line. A page with a TTL is not reported by itself: a root that lacks it is rejected too. */
+  #noteSkipped({ kind, key }: RequestedOperation, line: number, reason: string): void {
     if (isPageKey(key) && kind !== 'delete') return;
     this.#skipped.count += 1;
     if (this.#skipped.count > NAMED_KEYS_MAX) return;
-    this.#skipped.first.push({ key: isPageKey(key) ? splitPageKey(key).rootKey : key, line });
+    this.#skipped.first.push({ key: isPageKey(key) ? splitPageKey(key).rootKey : key, line, reason });
   }
 
   async #commit(writes: readonly BatchWrite[]): Promise<Position | null> {
@@ -382,13 +421,13 @@ export class ImportRun implements RunningImport {
   }
 
   /**
-   * Reserves memory for all the input that the import holds: its uncommitted batches and one partly read
-   * line.
+   * Reserves memory for all the input that the import holds: its uncommitted batches, what it remembers of
+   * pages, and one partly read line.
    * @param lineBytes the size of the partly read line.
    * @throws ShiplogError `overloaded` if the memory budget for request bodies is used up.
    */
   #reserve(lineBytes: number): void {
-    let bytes = lineBytes + this.#pending.bytes + this.#inFlightBytes;
+    let bytes = lineBytes + this.#pending.bytes + this.#inFlightBytes + this.#pages.bytes;
     for (const root of this.#roots) bytes += root.bytes;
     if (!this.#memory.resizeTo(bytes)) {
       throw new ShiplogError(
