@@ -7,6 +7,9 @@ export const GATEWAY_LIMITS = {
   connectionsMax: 10_000,
   /** The maximum number of distinct keys on which clients can be blocked, over all connections. */
   blockedKeysMax: 10_000,
+  /** The most channels in one command, such as SUBSCRIBE. Its work for each of them blocks the main thread. */
+  commandChannelsMax: 100_000,
+  commandPatternsMax: 10_000,
   lineBytesMax: 64 * KIB,
   /** The maximum size of one command, and of all commands that a connection has queued after MULTI. */
   commandBytesMax: 64 * MIB,

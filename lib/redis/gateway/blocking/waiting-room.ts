@@ -132,9 +132,7 @@ export class WaitingRoom implements WaitQueueHost {
       this.#waitQueueCounts.size + keys.filter((key) => !this.#waitQueueCounts.has(key)).length >
       blockedKeysMax
     ) {
-      throw new ReplyError(
-        `ERR the blocked commands of a gateway may wait for at most ${blockedKeysMax} keys`,
-      );
+      throw tooManyBlockedKeys();
     }
     const waitQueue = new WaitQueue(command, this.#dependencies, this);
     for (const key of keys) this.#waitQueueCounts.set(key, (this.#waitQueueCounts.get(key) ?? 0) + 1);
@@ -153,6 +151,11 @@ export class WaitingRoom implements WaitQueueHost {
     this.#names.delete(waitQueue);
     this.#heldUp.delete(waitQueue);
   }
+}
+
+export function tooManyBlockedKeys(): ReplyError {
+  const { blockedKeysMax } = GATEWAY_LIMITS;
+  return new ReplyError(`ERR the blocked commands of a gateway may wait for at most ${blockedKeysMax} keys`);
 }
 
 function countedKeysOf({ database, blocking }: BlockedCommand): string[] {

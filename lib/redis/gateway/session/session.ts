@@ -34,6 +34,7 @@ import type { ScanCursors } from '../store/scan-cursors.ts';
 import type { Transaction, TransactionResult, Watch } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
+import { checkNamedKeys } from './name-counts.ts';
 import { WORKER_RETRY_TIMEOUT_MS, runWithRetries } from './outage-retries.ts';
 import { Tracker } from './tracker.ts';
 import { BlockingWorkers, QueueUse } from './worker-detection.ts';
@@ -224,6 +225,7 @@ export class Session {
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {
+    checkNamedKeys(transaction, this.context.warn);
     const run = (each: Transaction): Promise<TransactionResult> =>
       runWithRetries(this, { ...each, version: this.version });
     if (!transaction.commands.some(mayPublish)) return run(transaction);

@@ -5,6 +5,7 @@ import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { silenceWarnings } from '../messages/silent-subscriptions.ts';
 import type { SubscriptionKind } from '../messages/subscriber.ts';
+import { checkChannelNames } from './name-counts.ts';
 import { channelRefusalOf } from './publishing.ts';
 import { type Commands, type Session, sessionCommand } from './session.ts';
 
@@ -41,6 +42,7 @@ export function checkListening(session: Session, argv: Argv): void {
 }
 
 async function subscribe(session: Session, kind: SubscriptionKind, names: Argv): Promise<Reply> {
+  checkChannelNames(kind, names);
   const { context, caller, subscriber } = session;
   const { feed, subscriptions } = context;
   const { notifications } = feed;
@@ -73,6 +75,7 @@ async function subscribe(session: Session, kind: SubscriptionKind, names: Argv):
 }
 
 function unsubscribe({ context, subscriber }: Session, kind: SubscriptionKind, names: Argv): Reply {
+  checkChannelNames(kind, names);
   context.subscriptions.unsubscribe(subscriber, kind, names);
   return CONFIRMED;
 }

@@ -4,6 +4,7 @@ import { Glob } from '../../evaluator/commands/glob.ts';
 import { type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { describeClient } from './client-description.ts';
+import { checkChannelNames } from './name-counts.ts';
 import { type Commands, type GatewayContext, type Session, keylessCommand } from './session.ts';
 
 export const SURVEY_COMMANDS: Commands = { pubsub: keylessCommand(-2, pubsub) };
@@ -69,6 +70,7 @@ async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promi
       return new Set((await ask(session, ['patterns'])).flat()).size;
     case 'numsub':
     case 'shardnumsub': {
+      checkChannelNames('channel', args);
       const answers = await ask(session, [word === 'numsub' ? 'subscribers' : 'shardsubscribers', ...args]);
       const countAt = (index: number): number =>
         answers.reduce((sum, counts) => sum + Number(counts[index] ?? 0), 0);
