@@ -12,6 +12,8 @@ export interface DocumentShape {
   readonly depthMax: number;
   /** The maximum number of object fields and array elements in the whole document. */
   readonly entriesMax: number;
+  /** Creates the error for a document that is far too large for this shape. The default is `bad-json`. */
+  readonly tooLarge?: () => ShiplogError;
 }
 
 /**
@@ -34,9 +36,12 @@ export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShap
   }
   const fitting = bytes.length < SHAPE_CHECK_BYTES_MIN ? bytes : withinShape(bytes, shape);
   if (fitting === undefined) {
-    throw new ShiplogError(
-      'bad-json',
-      `${what} has far more fields, numbers or white space than anything that is expected here`,
+    throw (
+      shape.tooLarge?.() ??
+      new ShiplogError(
+        'bad-json',
+        `${what} has far more fields, numbers or white space than anything that is expected here`,
+      )
     );
   }
   const text = fitting === bytes ? decoded.text : fitting.toString();
@@ -50,6 +55,11 @@ export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShap
     throw new ShiplogError('bad-json', `${what} is ${kindOf(parsed)}, expected an object`);
   }
   return parsed as JsonObject;
+}
+
+/** Checks a document's size and nesting without parsing it. */
+export function fitsShape(bytes: Buffer, shape: DocumentShape): boolean {
+  return withinShape(bytes, shape) === bytes;
 }
 
 /** @throws ShiplogError `bad-request`, which names the first field that is not in `known`. */

@@ -31,7 +31,7 @@ import { MIN_HEADER, WRITE_PARAMETERS } from '../request/parameters.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey } from '../request/idempotency-key.ts';
 import type { DataCall, DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
+import { boundsOf, checkEach, documentIn, listOf, shapeOf } from './many-keys.ts';
 import { type ParseWrite, type ParsedWrite, WriteCall } from './write-call.ts';
 
 const BATCH_BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
@@ -205,10 +205,7 @@ function conditionFailed(
   );
 }
 
-export const BATCH_SHAPE: DocumentShape = {
-  depthMax: 3,
-  entriesMax: ENTRIES_PER_ITEM * LIMITS.batchOperationsMax,
-};
+export const BATCH_SHAPE: DocumentShape = shapeOf(3, LIMITS.batchOperationsMax);
 const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
 
 /**

@@ -12,9 +12,22 @@ import type { BodyBounds } from '../request/body-bounds.ts';
 
 /**
  * A body may have this many elements and fields for each key or operation that it may list. That is generous, so
- * that a list that is slightly too long gets the clearer error `batch-too-large`.
+ * that the error for a list that is slightly too long can give its length.
  */
-export const ENTRIES_PER_ITEM = 16;
+const ENTRIES_PER_ITEM = 16;
+
+/** Returns the shape of a body that lists at most `countMax` keys or operations. */
+export function shapeOf(depthMax: number, countMax: number): DocumentShape {
+  return {
+    depthMax,
+    entriesMax: ENTRIES_PER_ITEM * countMax,
+    tooLarge: () =>
+      new ShiplogError(
+        'batch-too-large',
+        `the body has far more JSON than a list of ${countMax} entries, which is the limit: send several requests`,
+      ),
+  };
+}
 
 export function boundsOf(bytesMax: number): BodyBounds {
   return {

@@ -224,6 +224,12 @@ describe('the batch route', () => {
     expect(problem['detail']).not.to.contain('hunter2');
   });
 
+  it('answers 413 to a list that is far too long, as to one that is slightly too long', async () => {
+    const keys = Array.from({ length: 300_000 }, () => 'k');
+    await problemOf(await batch(keys.map((key) => ({ del: key }))), 413, 'batch-too-large');
+    await problemOf(await server.post('/mget', JSON.stringify({ keys })), 413, 'batch-too-large');
+  });
+
   it('takes megabytes of brackets without making objects of them', async () => {
     const before = process.memoryUsage().heapUsed;
     for (const bracket of ['[', '{"a":']) {
