@@ -1,5 +1,6 @@
 /** Parses the JSON of a configuration file into raw options and a list of problems. */
 import { messageOf } from '../base/errors.ts';
+import { type DocumentShape, fitsShape } from '../protocol/json-document.ts';
 import { shortened, shown } from './shown.ts';
 
 export interface ParsedOptions {
@@ -9,6 +10,7 @@ export interface ParsedOptions {
 
 const REPLACEMENT = '\uFFFD';
 const REPEATED_SHOWN_MAX = 5;
+const SHAPE: DocumentShape = { depthMax: 16, entriesMax: 100_000 };
 
 export function parseOptions(path: string, text: string): ParsedOptions {
   const refused = (problem: string): ParsedOptions => ({ options: {}, problems: [problem] });
@@ -21,6 +23,9 @@ export function parseOptions(path: string, text: string): ParsedOptions {
       `${path} is not UTF-8 text at line ${before.split('\n').length} (byte ` +
         `${Buffer.byteLength(before)} of the file): save it as UTF-8`,
     );
+  }
+  if (!fitsShape(Buffer.from(text), SHAPE)) {
+    return refused(`${path} has far more entries or nesting than a JSON object of options`);
   }
   let content: unknown;
   try {

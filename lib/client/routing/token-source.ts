@@ -1,5 +1,9 @@
 import { CodedError } from '../../base/coded-error.ts';
 import { isUtf16, unquoted } from '../../base/typed-text.ts';
+import { readFileStart, readFileStartSync } from './file-start.ts';
+
+/** A program may name a node's whole token file, which has this limit. */
+const FILE_BYTES_MAX = 16 * 2 ** 20;
 
 /** Holds the client's access token, which the program passes directly or in a file. */
 export class TokenSource {
@@ -27,7 +31,7 @@ export class TokenSource {
   /** Reads the token file again, if there is one. The token is the last word of the file's first entry. */
   async reload(): Promise<void> {
     if (this.#file === undefined) return;
-    this.#parse(await process.getBuiltinModule('node:fs/promises').readFile(this.#file));
+    this.#parse(await readFileStart(this.#file, FILE_BYTES_MAX));
   }
 
   /**
@@ -36,7 +40,7 @@ export class TokenSource {
    */
   check(): void {
     try {
-      if (this.isUnread) this.#parse(process.getBuiltinModule('node:fs').readFileSync(this.#file!));
+      if (this.isUnread) this.#parse(readFileStartSync(this.#file!, FILE_BYTES_MAX));
       this.current();
     } catch (cause) {
       throw new CodedError('bad-config', (cause as Error).message, { cause });
@@ -45,6 +49,10 @@ export class TokenSource {
   }
 
   #parse(bytes: Buffer): void {
+    if (bytes.length > FILE_BYTES_MAX) {
+      const message = `${this.#file} is longer than 16 MiB: expected a token file`;
+      throw new CodedError('token-required', message, { status: 401 });
+    }
     if (isUtf16(bytes)) {
       throw new CodedError('token-required', `${this.#file} is UTF-16 text: save it as UTF-8`, {
         status: 401,
