@@ -75,7 +75,7 @@ export class ImportLines {
     if (this.#hasFooter) {
       throw new ShiplogError('bad-request', 'a line follows the footer of an export, expected nothing more');
     }
-    const fields = parseJsonObject(bytes, 'the line', LINE_SHAPE);
+    const fields = fieldsOf(bytes);
     if ('type' in fields) {
       this.#takeFrame(fields);
       return undefined;
@@ -162,6 +162,15 @@ export class ImportLines {
   }
 }
 
+/**
+ * Parses a line without judging its fields. Returns undefined for a blank line.
+ * @throws ShiplogError `bad-utf8`, `bad-json`.
+ */
+export function peekFields(line: Buffer): JsonObject | undefined {
+  const bytes = withoutByteOrderMark(line);
+  return isEmpty(bytes) ? undefined : fieldsOf(bytes);
+}
+
 export function emptyInput(): ShiplogError {
   return new ShiplogError(
     'bad-request',
@@ -185,9 +194,13 @@ function isEmpty(bytes: Buffer): boolean {
   );
 }
 
+function fieldsOf(bytes: Buffer): JsonObject {
+  return parseJsonObject(bytes, 'the line', LINE_SHAPE);
+}
+
 function typeOf(bytes: Buffer): unknown {
   try {
-    return parseJsonObject(bytes, 'the line', LINE_SHAPE)['type'];
+    return fieldsOf(bytes)['type'];
   } catch {
     // Ignore invalid JSON. This function sees only lines that an earlier attempt of the import has already
     // validated and stored.

@@ -3,6 +3,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 import type { BoundStatus } from '../../protocol/eviction-bound.ts';
+import { peekFields } from '../../services/import/import-lines.ts';
 
 interface Share {
   /** The bound and its use before the import. */
@@ -49,21 +50,20 @@ export class BoundedImports {
 
   #measureAll(lines: Iterable<Buffer>): void {
     try {
-      for (const line of lines) this.#measure(line.toString().trim());
+      for (const line of lines) this.#measure(line);
     } catch {
       // The node judges the lines, and ends the import at an invalid one.
     }
   }
 
-  #measure(line: string): void {
-    if (line === '') return;
+  #measure(line: Buffer): void {
     const {
       key,
       value = '',
       base64 = '',
       ttl,
       expires,
-    } = JSON.parse(line) as Partial<Record<string, string>>;
+    } = (peekFields(line) ?? {}) as Partial<Record<string, string>>;
     const share = this.#shares.find(({ bound }) => key?.startsWith(bound.prefix));
     if (share === undefined) return;
     share.importedBytes += Buffer.byteLength(key + value) + Buffer.byteLength(base64, 'base64');

@@ -106,7 +106,7 @@ export function importRecordOf(
  * @throws ShiplogError `export-incomplete` if the export says that etcd has more keys than it lists. All
  * entries are yielded first.
  */
-export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
+export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<Iterable<string>, void> {
   // The JSON around the array says whether etcd left out any keys.
   let envelope = '';
 

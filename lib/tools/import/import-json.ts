@@ -13,12 +13,13 @@ export type JsonContainer = 'members' | 'documents' | 'one-array';
 
 /**
  * Yields the pieces that each chunk of text completes.
+ * A piece that is too large throws `value-too-large` in its turn, so that the reader can give its number.
  * @throws ShiplogError `bad-json` if the JSON is truncated or has stray text.
  */
 export async function* jsonPieces(
   text: AsyncIterable<string>,
   container: JsonContainer,
-): AsyncGenerator<readonly string[], string> {
+): AsyncGenerator<Iterable<string>, string> {
   const splitter = new JsonSplitter(container);
   for await (const chunk of text) yield splitter.split(chunk);
   return splitter.end();
@@ -29,6 +30,9 @@ const OUTSIDE = /["{}[\],]/g;
 const INSIDE = /["\\]/g;
 
 const TAIL_LENGTH_MAX = 64 * KIB;
+/** A record has a few fields and no nesting. These limits keep `JSON.parse` from building millions of objects. */
+const DEPTH_MAX = 64;
+const ENTRIES_MAX = 100_000;
 
 class JsonSplitter {
   /**
@@ -43,6 +47,8 @@ class JsonSplitter {
   /** True if the previous chunk ended with the backslash of an escape sequence. */
   #isEscaped = false;
   #rest = '';
+  /** The number of brackets and commas in the current piece. */
+  #entries = 0;
   readonly #isOnlyOne: boolean;
   #isDone = false;
   /** The text after the array in `one-array` mode. It stops growing at `TAIL_LENGTH_MAX`. */
@@ -55,7 +61,7 @@ class JsonSplitter {
     this.#isOnlyOne = container === 'one-array';
   }
 
-  split(chunk: string): readonly string[] {
+  split(chunk: string): Iterable<string> {
     const pieces: string[] = [];
     if (this.#isDone) {
       if (this.#tail.length < TAIL_LENGTH_MAX) this.#tail += chunk;
@@ -70,6 +76,7 @@ class JsonSplitter {
     const take = (end: number): string => {
       const piece = this.#rest + chunk.slice(from, end);
       this.#rest = '';
+      this.#entries = 0;
       return piece;
     };
     for (;;) {
@@ -80,6 +87,9 @@ class JsonSplitter {
       const token = match[0];
       const at = match.index;
       index = at + 1;
+      if (token !== '"' && token !== '\\') this.#entries += 1;
+      if (this.#depth > DEPTH_MAX) return refusedAfter(pieces, `${DEPTH_MAX} levels of nesting`);
+      if (this.#entries > ENTRIES_MAX) return refusedAfter(pieces, `${ENTRIES_MAX} fields and elements`);
       if (token === '"') {
         this.#isInString = !this.#isInString;
       } else if (token === '\\') {
@@ -114,13 +124,8 @@ class JsonSplitter {
       }
     }
     this.#rest += chunk.slice(from);
-    if (this.#rest.length > LIMITS.importLineBytesMax) {
-      throw new ShiplogError(
-        'value-too-large',
-        `a record has more than ${LIMITS.importLineBytesMax} bytes, more than any key and value take`,
-      );
-    }
-    return pieces;
+    const bytesMax = LIMITS.importLineBytesMax;
+    return this.#rest.length > bytesMax ? refusedAfter(pieces, `${bytesMax} bytes`) : pieces;
   }
 
   end(): string {
@@ -133,6 +138,14 @@ class JsonSplitter {
     if (this.#rest.trim() !== '') throw unexpected();
     return this.#tail;
   }
+}
+
+function* refusedAfter(pieces: readonly string[], limit: string): Generator<string, never> {
+  yield* pieces;
+  throw new ShiplogError(
+    'value-too-large',
+    `it has more than ${limit}, expected one key with a string as its value`,
+  );
 }
 
 function unexpected(): ShiplogError {

@@ -8,9 +8,10 @@
  * then converted to CSV quoting, so that one CSV parser can read both. The conversion keeps the line numbers.
  */
 import { ShiplogError } from '../../base/errors.ts';
-import { KIB, LIMITS } from '../../base/limits.ts';
+import { KIB } from '../../base/limits.ts';
 import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-choices.ts';
 import type { TableFormat } from './import-format.ts';
+import { CELLS_MAX, ROW_BYTES_MAX } from './import-table.ts';
 
 /**
  * `unsure` means that the sample fits both dialects, as the cell `"dark"` does. The import then keeps the
@@ -19,6 +20,8 @@ import type { TableFormat } from './import-format.ts';
 type Dialect = QuoteStyle | 'unsure';
 
 const SAMPLE_LENGTH = 64 * KIB;
+/** CSV quoting can double the length of a cell. */
+const LINE_LENGTH_MAX = 2 * ROW_BYTES_MAX;
 const UNQUOTED_DELIMITERS = ['\t', '|'];
 const LINE_END = /\r\n|\n|\r/g;
 const KEPT_NOTICE = 'kept the quotation marks around a cell (if a spreadsheet added them, use --quotes csv)';
@@ -41,6 +44,19 @@ export async function* withCsvQuoting(
   let line = 1;
   const rewrite = (lines: string): string => {
     if (dialect === 'csv') return lines;
+    if (!lines.includes('"')) {
+      line += countLineEnds(lines);
+      return lines;
+    }
+    const wide = lines
+      .split(LINE_END)
+      .findIndex((each) => each.split(delimiter, CELLS_MAX + 1).length > CELLS_MAX);
+    if (wide !== -1) {
+      throw new ShiplogError(
+        'bad-request',
+        `line ${line + wide} of the table has more than ${CELLS_MAX} cells`,
+      );
+    }
     return lines.replaceAll(cellOrLineEnd, (token) => {
       if (/^[\r\n]/.test(token)) line += 1;
       if (!token.includes('"')) return token;
@@ -72,17 +88,27 @@ export async function* withCsvQuoting(
 /** Yields the text in blocks of whole lines, and never cuts between a CR and its LF. */
 async function* wholeLines(text: AsyncIterable<string>): AsyncGenerator<string, void> {
   let rest = '';
+  let line = 1;
   for await (const chunk of text) {
-    rest += chunk;
-    const end = Math.max(rest.lastIndexOf('\n'), rest.slice(0, -1).lastIndexOf('\r')) + 1;
-    if (end > 0) yield rest.slice(0, end);
-    rest = rest.slice(end);
-    if (rest.length > LIMITS.importLineBytesMax) {
-      const message = `a line of the table has more than ${LIMITS.importLineBytesMax} bytes`;
+    // Search only the chunk. Searching `rest` too would take quadratic time for a long line.
+    const end = Math.max(chunk.lastIndexOf('\n'), chunk.slice(0, -1).lastIndexOf('\r')) + 1;
+    if (end > 0) {
+      const lines = rest + chunk.slice(0, end);
+      rest = '';
+      line += countLineEnds(lines);
+      yield lines;
+    }
+    rest += chunk.slice(end);
+    if (rest.length > LINE_LENGTH_MAX) {
+      const message = `line ${line + countLineEnds(rest.slice(0, -1))} of the table has more than ${LINE_LENGTH_MAX} bytes`;
       throw new ShiplogError('value-too-large', message);
     }
   }
   if (rest !== '') yield rest;
+}
+
+function countLineEnds(text: string): number {
+  return text.match(LINE_END)?.length ?? 0;
 }
 
 interface SampleLocation {

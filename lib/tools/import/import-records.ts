@@ -1,5 +1,5 @@
 /** Converts the supported file formats into the JSON lines that `/import` accepts. */
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
 import { dotenvEntries } from './import-dotenv.ts';
@@ -47,10 +47,11 @@ export async function* importRecordLines(
       }
     } catch (error) {
       const message = `record ${count + 1}: ${messageOf(error)}`;
+      const code = isShiplogError(error, 'value-too-large') ? 'value-too-large' : 'bad-request';
       failure =
         error instanceof ChoiceNeededError
           ? new ChoiceNeededError(message, error.suggestion)
-          : new ShiplogError('bad-request', message, { cause: error });
+          : new ShiplogError(code, message, { cause: error });
     }
     if (lines !== '') yield Buffer.from(lines);
     if (failure !== undefined) throw failure;
@@ -80,7 +81,7 @@ function recordsOf(
 }
 
 async function* converted<T>(
-  batches: AsyncIterable<readonly T[]>,
+  batches: AsyncIterable<Iterable<T>>,
   convert: (each: T) => unknown,
 ): AsyncGenerator<Iterable<unknown>, void> {
   for await (const batch of batches) {

@@ -1,5 +1,6 @@
 /** Turns the input of `shiplog import`, in any supported format, into the lines that `/import` accepts. */
 import { ShiplogError } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
 import { endingAfter } from '../../client/admin/export-download.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
 import { emptyInput } from '../../services/import/import-lines.ts';
@@ -24,6 +25,8 @@ export interface ImportSourceOptions {
  * that is converted from another format.
  */
 export type ImportUnit = 'line' | 'record';
+
+const BLANK_BYTES_MAX = 16 * MIB;
 
 export class ImportSource {
   readonly notices = new ImportNotices();
@@ -103,8 +106,16 @@ export class ImportSource {
 
 /** @throws ShiplogError if the input has only white space, as the output of a program that has failed does. */
 async function readPastBlanks(source: AsyncIterator<Uint8Array>, head: Buffer[]): Promise<void> {
+  let blankBytes = 0;
   do {
+    if (blankBytes > BLANK_BYTES_MAX) {
+      throw new ShiplogError(
+        'bad-request',
+        `the input begins with more than ${BLANK_BYTES_MAX} bytes of white space`,
+      );
+    }
     if (!(await readChunk(source, head))) throw emptyInput();
+    blankBytes += head.at(-1)!.length;
   } while (head.at(-1)!.toString().trim() === '');
 }
 

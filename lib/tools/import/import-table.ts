@@ -1,12 +1,18 @@
 import { finished } from 'node:stream';
 import { CsvError, parse } from 'csv-parse';
 import { ShiplogError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
 import { type TableFormat, columnName } from './import-format.ts';
 import type { KeyValue } from './key-value.ts';
 
 /** The accepted line endings. A file may mix them if several programs have written to it. */
 const LINE_ENDS = ['\r\n', '\n', '\r'];
+/** The size limit of a row's cells. It leaves room, so that the node explains a key or value that is slightly too long. */
+export const ROW_BYTES_MAX = LIMITS.valueBytesMax + 64 * KIB;
+/** A spreadsheet may pad its rows to this many columns. */
+export const CELLS_MAX = 16_384;
+/** An error message shows at most this much of a cell. */
+const SHOWN_LENGTH_MAX = 300;
 
 /**
  * Yields the rows of a table whose header names the columns `key` and `value`. Empty rows are skipped.
@@ -32,7 +38,9 @@ export async function* tableRows(
     trim: isSpaced,
     skip_empty_lines: true,
     relax_column_count: true,
-    max_record_size: LIMITS.importLineBytesMax,
+    max_record_size: ROW_BYTES_MAX,
+    // Empty cells don't count as bytes. With this, the rest of a longer row is one cell, which does.
+    ignore_last_delimiters: CELLS_MAX + 1,
     on_record: takeRow,
   });
   // Ignore the error event: the callbacks of `write` and `finished` receive the same error.
@@ -57,9 +65,13 @@ export async function* tableRows(
 function tableError(error: Error): Error {
   if (!(error instanceof CsvError)) return error;
   const hint = error.code.includes('QUOTE') ? '; if quotation marks are text here, add --quotes literal' : '';
-  return new ShiplogError('bad-request', `the table can't be read: ${error.message}${hint}`, {
-    cause: error,
-  });
+  return new ShiplogError(
+    'bad-request',
+    `the table can't be read: ${error.message.slice(0, SHOWN_LENGTH_MAX)}${hint}`,
+    {
+      cause: error,
+    },
+  );
 }
 
 interface Columns {
@@ -76,7 +88,7 @@ function columnsOf(header: readonly string[]): Columns {
   if (other !== -1) {
     throw new ShiplogError(
       'bad-request',
-      `the table has the column ${JSON.stringify(header[other])}, expected key and value, each once`,
+      `the table has the column ${JSON.stringify(header[other]!.slice(0, SHOWN_LENGTH_MAX))}, expected key and value, each once`,
     );
   }
   return { key: names.indexOf('key'), value: names.indexOf('value') };

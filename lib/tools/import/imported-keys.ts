@@ -5,6 +5,7 @@
 import { LIMITS } from '../../base/limits.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import type { UndoKeys } from '../../client/admin/past-calls.ts';
+import { peekFields } from '../../services/import/import-lines.ts';
 
 export class ImportedKeys {
   /** The prefix is undefined until the first key has passed. */
@@ -46,9 +47,7 @@ export class ImportedKeys {
 
   #note(line: Buffer): void {
     if (this.#lineStart?.every((byte, index) => byte === line[index]) === true) return;
-    const text = line.toString().trim();
-    if (text === '') return;
-    const { del, key = del } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { del, key = del } = peekFields(line) ?? {};
     if (typeof key !== 'string') return;
     if (this.#prefix !== undefined && key.startsWith(this.#prefix)) return;
     this.#prefix = commonPrefix(this.#prefix ?? key, key);

@@ -231,6 +231,12 @@ describe('the import route', () => {
     expect(forward.callCount).to.equal(0);
   });
 
+  it('names a line that is too long by its own number (slow)', async () => {
+    await start();
+    const body = `{"key":"a","value":"1"}\n\n${'x'.repeat(LIMITS.importLineBytesMax + 1)}`;
+    expect(await problemOf(await post(body), 413, 'value-too-large')).to.include({ line: 3, lines: 2 });
+  });
+
   it('stops at a line that is wrong, takes all before it, and says which it was and why (slow)', async () => {
     await start();
     const good = sampleLines(1_500);
