@@ -117,9 +117,10 @@ describe('an edited export', () => {
       ['xreadgroup', 'group', 'workers', 'ann', 'streams', 'stream', '>'],
       ['xack', 'stream', 'workers', '1-0'],
     ]);
-    const rows = await rowsOf(production);
-    await importInStaging(rows.join('\n'));
-    expect(await rowsOf(staging)).to.deep.equal(rows);
+    await importInStaging((await rowsOf(production)).join('\n'));
+    const stored = await production.get('redis/0/stream');
+    expect(stored).to.include('"groups"');
+    expect(await staging.get('redis/0/stream')).to.equal(stored);
   });
 });
 

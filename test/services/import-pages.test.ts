@@ -56,6 +56,12 @@ describe('an import of a large collection', () => {
     expect(primary.get('k')).to.equal(root.value);
   });
 
+  it('takes a key twice, with the pages after the first root and before the second', async () => {
+    const second = collectionOf('k', ['b', 'c']);
+    expect((await load([root, ...pages, ...second.pages, second.root])).error).to.equal(undefined);
+    expect(primary.get('k')).to.equal(second.root.value);
+  });
+
   it('keeps its pages until their root follows, however the collection changes meanwhile', async () => {
     await load([root, ...pages]);
     const changeAndWait = async (): Promise<void> => {
@@ -99,14 +105,16 @@ describe('an import of a large collection', () => {
     });
   }
 
-  it('remembers the pages of a collection only until its root, and of few collections without one', () => {
+  it('remembers the pages of a collection until it is told to forget them, and of few collections at a time', () => {
     const input = new InputPages();
     for (const { key, value } of pages) input.add(key, value);
     expect(input.bytes).to.be.above(0);
-    expect([input.close('k', root.value), input.bytes]).to.deep.equal([true, 0]);
+    expect(input.hasAll('k', root.value)).to.equal(true);
+    input.forget('k');
+    expect(input.bytes).to.equal(0);
     for (const { key, value } of pages) input.add(key, value);
     for (let index = 0; index < OPEN_ROOTS_MAX; index += 1) input.add(index + pages[1]!.key, pages[1]!.value);
-    expect(input.close('k', root.value)).to.equal(false);
+    expect(input.hasAll('k', root.value)).to.equal(false);
   });
 
   it('skips a small collection that is nested too deeply to be one', async () => {

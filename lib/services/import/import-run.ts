@@ -284,7 +284,10 @@ export class ImportRun implements RunningImport {
       await this.#untilSpace(bytes);
       this.#throwIfFailed();
       this.#roots.pop();
-      if (!this.#pages.close(operation.key, operation.value)) {
+      const isWhole = this.#pages.hasAll(operation.key, operation.value);
+      // The pages since this root may belong to a second root of the same key.
+      if (nextKey !== operation.key) this.#pages.forget(operation.key);
+      if (!isWhole) {
         this.#noteSkipped(operation, line, LACKS_PAGES);
         continue;
       }

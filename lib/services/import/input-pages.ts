@@ -35,19 +35,18 @@ export class InputPages {
     collection.pages.set(key, index);
     collection.bytes += bytes;
     this.#bytes += bytes;
-    if (this.#byRoot.size > OPEN_ROOTS_MAX) this.#forget(this.#byRoot.keys().next().value!);
+    if (this.#byRoot.size > OPEN_ROOTS_MAX) this.forget(this.#byRoot.keys().next().value!);
     return true;
   }
 
-  /** Returns whether the input has brought all pages of this root, and forgets them. */
-  close(rootKey: string, root: Value): boolean {
+  /** Returns whether the input has brought all pages of this root. */
+  hasAll(rootKey: string, root: Value): boolean {
     const pages = this.#byRoot.get(rootKey)?.pages ?? new Map<string, undefined>();
-    this.#forget(rootKey);
     const { keys, isComplete } = pagesOf(rootKey, root, (key) => pages.get(key));
     return isComplete && keys.isSubsetOf(pages);
   }
 
-  #forget(rootKey: string): void {
+  forget(rootKey: string): void {
     this.#bytes -= this.#byRoot.get(rootKey)?.bytes ?? 0;
     this.#byRoot.delete(rootKey);
   }
