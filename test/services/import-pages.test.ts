@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { BodyBudget } from '../../lib/base/body-budget.ts';
 import type { ShiplogError } from '../../lib/base/errors.ts';
-import { MIB } from '../../lib/base/limits.ts';
+import { LIMITS, MIB } from '../../lib/base/limits.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { InputPages, OPEN_ROOTS_MAX } from '../../lib/services/import/input-pages.ts';
 import { executeBatch } from '../../lib/services/write-api.ts';
@@ -33,7 +33,7 @@ describe('an import of a large collection', () => {
       durability: {},
       skip: 0,
       body: { next: async () => chunks.shift() ?? void (await beforeEnd()), stop: () => {} },
-      budget: new BodyBudget(MIB),
+      budget: new BodyBudget(64 * MIB),
       checkKey: () => {},
       onProgress: () => {},
     });
@@ -115,6 +115,13 @@ describe('an import of a large collection', () => {
     for (const { key, value } of pages) input.add(key, value);
     for (let index = 0; index < OPEN_ROOTS_MAX; index += 1) input.add(index + pages[1]!.key, pages[1]!.value);
     expect(input.hasAll('k', root.value)).to.equal(false);
+  });
+
+  it('refuses a collection that is too large once it has a line for each member (slow)', async () => {
+    const element = JSON.stringify('x'.repeat(1_020));
+    const elements = Array.from({ length: Math.floor(LIMITS.valueBytesMax / 1_023) - 1 }, () => element);
+    const { error } = await load([{ key: 'k', value: `${typeMarkOf('list')}[${elements.join()}]}` }]);
+    expect(error?.message).to.match(/^line 1: the value has \d+ bytes in its stored form/);
   });
 
   it('skips a small collection that is nested too deeply to be one', async () => {
