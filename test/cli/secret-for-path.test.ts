@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { readKeyFile } from '../../lib/archive/encryption/key-file.ts';
 import { ClientToken } from '../../lib/cli/connection/client-token.ts';
 import { readCredentialFile } from '../../lib/cli/connection/credential-file.ts';
+import { TokenSource } from '../../lib/client/routing/token-source.ts';
 import { readConfigFile } from '../../lib/config/config-file.ts';
 import { composeConfig } from '../../lib/config/load.ts';
 import { OPTION_NAMES } from '../../lib/config/schema.ts';
@@ -34,6 +35,16 @@ describe("a file's content in place of its path", () => {
     "a command's passwords and keys": readCredentialFile,
     "a command's token": (path) => new ClientToken({ SHIPLOG_TOKEN_FILE: path }).read(),
   };
+
+  it("is in no error of the client's tokenFile", async () => {
+    for (const content of CONTENTS) {
+      const source = new TokenSource(undefined, content);
+      for (const read of [() => source.reload(), async () => source.check()]) {
+        const shown = inspect(await rejectionOf(read()), { depth: 9 });
+        expect(shown).to.include('the path of').and.not.include(MARK);
+      }
+    }
+  });
 
   for (const [secrets, read] of Object.entries(READERS)) {
     const errorOf = (path: string) => rejectionOf((async () => read(path))());

@@ -1,4 +1,5 @@
 import { CodedError } from '../../base/coded-error.ts';
+import { SECRET_FOR_PATH, mayQuoteSecret } from '../../base/secret-path.ts';
 import { isUtf16, unquoted } from '../../base/typed-text.ts';
 import { readFileStart, readFileStartSync } from './file-start.ts';
 
@@ -30,8 +31,12 @@ export class TokenSource {
 
   /** Reads the token file again, if there is one. The token is the last word of the file's first entry. */
   async reload(): Promise<void> {
-    if (this.#file === undefined) return;
-    this.#parse(await readFileStart(this.#file, FILE_BYTES_MAX));
+    const file = this.#file;
+    if (file === undefined) return;
+    const bytes = await readFileStart(file, FILE_BYTES_MAX).catch((error: unknown) => {
+      throw mayQuoteSecret(error, file) ? new CodedError('bad-config', SECRET_FOR_PATH) : error;
+    });
+    this.#parse(bytes);
   }
 
   /**
@@ -43,6 +48,7 @@ export class TokenSource {
       if (this.isUnread) this.#parse(readFileStartSync(this.#file!, FILE_BYTES_MAX));
       this.current();
     } catch (cause) {
+      if (mayQuoteSecret(cause, this.#file ?? '')) throw new CodedError('bad-config', SECRET_FOR_PATH);
       throw new CodedError('bad-config', (cause as Error).message, { cause });
     }
     if (this.isUnread) throw new CodedError('bad-config', `${this.#file} holds no token`);

@@ -2,6 +2,7 @@
  * Finds the prefix that all keys of an import share. An undo of that prefix touches fewer writes of other
  * clients than one of all keys, and a token that is limited to the prefix may run it.
  */
+import { commonPrefix } from '../../base/common-prefix.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import type { UndoKeys } from '../../client/admin/past-calls.ts';
@@ -53,14 +54,4 @@ export class ImportedKeys {
     this.#prefix = commonPrefix(this.#prefix ?? key, key);
     this.#lineStart = Buffer.from(JSON.stringify({ key: this.#prefix }).slice(0, -'"}'.length));
   }
-}
-
-/** The prefix ends between characters, and before a NUL, which no argument of a command can hold. */
-function commonPrefix(one: string, other: string): string {
-  let prefix = '';
-  for (const character of one) {
-    if (character === '\0' || !other.startsWith(character, prefix.length)) break;
-    prefix += character;
-  }
-  return prefix;
 }
