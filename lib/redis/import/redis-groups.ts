@@ -54,9 +54,10 @@ export class GroupReader {
     for (let from = 0n; from <= ID_MAX; from = parseId(pending.at(-1)!.id) + 1n) {
       const command = ['XPENDING', this.#key, group, formatId(from), '+', String(STEP_ENTRIES)] as const;
       const step = (await ask(this.#connection, command)) as PendingReply[];
-      for (const [id, consumer, idleMs, deliveryCount] of step) {
+      for (const [id, consumer, idleMs, count] of step) {
         const deliveredMs = idleMs === RELEASED ? 0 : this.#timeBefore(idleMs);
-        pending.push({ id, consumer, deliveredMs, deliveryCount });
+        // XNACK FATAL sets the count to 2⁶³ - 1, which a double rounds to a number that no client can read.
+        pending.push({ id, consumer, deliveredMs, deliveryCount: Math.min(count, Number.MAX_SAFE_INTEGER) });
       }
       if (step.length < STEP_ENTRIES) break;
     }

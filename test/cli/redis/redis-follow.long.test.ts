@@ -449,7 +449,7 @@ describe('shiplog import redis://… --follow', () => {
     await following.caughtUp(2);
     await using second = await startLocalGateway([replica]);
     await endExact(following, second.port);
-    expect(following.stderr).to.include('a failover has lost writes');
+    expect(following.stderr).to.include('a failover has lost writes').and.not.include('shiplog undo');
   });
 
   it('gives up at a second signal', async () => {

@@ -55,6 +55,7 @@ export class FollowTarget {
   #gap: string | undefined;
   /** The end of the latest upload. After a failed one, the cluster may not have confirmed it. */
   #end: Position | undefined;
+  #hasWatchedAll = true;
   #hasUploaded = false;
   #hasSentHashedKey = false;
 
@@ -80,7 +81,8 @@ export class FollowTarget {
   /** True if an undo of `prefix` reverts all uploads, and nothing else. */
   get isUndoable(): boolean {
     const { isWholePrefix, isAll } = this.#options.selection;
-    return isWholePrefix && (isAll || !this.#hasSentHashedKey) && !this.foreign.hasOtherWriter;
+    const isOnlyWriter = this.#hasWatchedAll && !this.foreign.hasOtherWriter;
+    return isWholePrefix && (isAll || !this.#hasSentHashedKey) && isOnlyWriter;
   }
 
   /** @throws the cluster's error, for example if the token may not write. */
@@ -207,6 +209,7 @@ export class FollowTarget {
         else if (!isShiplogError(error, 'position-compacted')) throw error;
         this.#gap ??= "the primary's log no longer has all changes of the copy";
         this.#watched = now;
+        this.#hasWatchedAll = false;
       }
       this.foreign.notePassed(this.#watched.lsn);
     };
