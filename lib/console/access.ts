@@ -10,11 +10,14 @@ import { fetchChannel } from '../client/request/fetch-channel.ts';
 import { jsonLines } from '../client/request/json-lines.ts';
 import type { LimitedStatus, NodeStatus } from '../protocol/status-document.ts';
 import { ConsoleClient, NODE_URL } from './console-client.ts';
+import { type FolderPage, type PageRequest, readFolderPage } from './folders.ts';
+import { setNodeTime } from './node-clock.ts';
 import { byId, say } from './page.ts';
 
 /** Clusters under different paths of one proxy share the tab's storage, but must not get each other's token. */
 const STORED_AS = `token${NODE_URL.slice(location.origin.length)}`;
 const STATUS_TIMEOUT_MS = 3_000;
+const LISTING_TIMEOUT_MS = 15_000;
 /** A node reports progress every second, but it may first wait for a slow archive. */
 const SILENCE_MS_MAX = 120_000;
 /** A line of this length holds the largest value, even if JSON escapes each of its characters. */
@@ -29,7 +32,11 @@ interface FailedLine {
 export type ShownStatus = NodeStatus | LimitedStatus;
 
 export class Access {
-  db = this.#connect();
+  /** A page has one token for all its life, so nothing that another token has read can stay in it. */
+  readonly #token = sessionStorage.getItem(STORED_AS) ?? undefined;
+  readonly db = new ConsoleClient(this.#token);
+  /** False if the last status says that the token may not write. The style sheet then hides the class `writes`. */
+  mayWrite = true;
   /** True after the node has demanded a valid token. Polling pauses until the user enters one. */
   isRefused = false;
   /** True if the last status shows that there is no archive. Only a primary's whole status can show that. */
@@ -37,7 +44,7 @@ export class Access {
   /** The prefixes that the token may read, according to the last status. The empty prefix covers all keys. */
   #prefixes: readonly string[] = [''];
 
-  constructor(onToken: () => void) {
+  constructor() {
     const input = byId('input', 'token');
     byId('button', 'change-token').hidden = this.#token === undefined;
     byId('button', 'change-token').addEventListener('click', () => this.#askForToken());
@@ -46,9 +53,7 @@ export class Access {
       // token.
       sessionStorage.setItem(STORED_AS, input.value.trim().split(/\s/).at(-1)!);
       input.value = '';
-      this.db = this.#connect();
-      this.isRefused = false;
-      onToken();
+      location.reload();
     });
   }
 
@@ -57,6 +62,9 @@ export class Access {
     const status = await this.document<ShownStatus>('/status?count=true', { totalMs: STATUS_TIMEOUT_MS });
     this.lacksArchive = status.role === 'primary' && !('token' in status) && status.archive === null;
     this.#prefixes = 'token' in status ? status.token.prefixes : [''];
+    this.mayWrite = status.mayWrite !== false;
+    byId('p', 'read-only').hidden = this.mayWrite;
+    if (status.timeMs !== undefined) setNodeTime(status.timeMs);
     return status;
   }
 
@@ -95,18 +103,28 @@ export class Access {
     return within.filter((own) => !within.some((other) => other !== own && own.startsWith(other))).sort();
   }
 
+  async readFolder(request: PageRequest, signal: AbortSignal): Promise<FolderPage> {
+    const allowed = this.allowedPrefixes(request.prefix);
+    // A limited token can't list a range that is wider than its prefixes, so they stand in as the folders.
+    if (allowed[0] !== request.prefix) return { folders: allowed, keys: [], next: undefined };
+    return readFolderPage(
+      (range) =>
+        this.document(`/keys${calls.queryOf({ ...range, types: true })}`, {
+          signal,
+          totalMs: LISTING_TIMEOUT_MS,
+        }),
+      request,
+    );
+  }
+
   /** Shows a failed call's error in `note`, and asks for a token if the node requires one. */
-  report(note: HTMLElement, error: unknown): void {
-    const text = reasonOf(error);
+  report(note: HTMLElement, error: unknown, reword = (reason: string): string => reason): void {
+    const text = reword(reasonOf(error));
     say(note, `${text[0]!.toUpperCase()}${text.slice(1)}.`, 'bad');
     if (!isShiplogError(error, 'token-required')) return;
     say(note, 'This needs an access token.');
     this.isRefused = true;
     this.#askForToken();
-  }
-
-  get #token(): string | undefined {
-    return sessionStorage.getItem(STORED_AS) ?? undefined;
   }
 
   async #send(request: HttpRequest, options: ExchangeOptions): Promise<Exchange> {
@@ -116,10 +134,6 @@ export class Access {
     });
     await exchange.sendExpectingOk(request);
     return exchange;
-  }
-
-  #connect(): ConsoleClient {
-    return new ConsoleClient(this.#token);
   }
 
   #askForToken(): void {

@@ -1,6 +1,7 @@
 import { type Change, PositionCompacted } from '../client/index.ts';
 import type { Access } from './access.ts';
 import { addressOfKey } from './address.ts';
+import { nodeTime } from './node-clock.ts';
 import { byId, element, link, say, untilUserReturns, visible } from './page.ts';
 import { StreamPermit } from './stream-permit.ts';
 
@@ -91,7 +92,7 @@ export class ChangeList {
   }
 
   #paint(): void {
-    const time = new Date().toLocaleTimeString('en-GB');
+    const time = nodeTime().toLocaleTimeString('en-GB');
     for (const { key, deleted } of this.#unpainted.splice(0)) {
       const verb = deleted === undefined ? 'set' : deleted === 'expired' ? 'expired' : 'deleted';
       this.#list.prepend(

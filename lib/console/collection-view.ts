@@ -55,6 +55,7 @@ export class CollectionView {
     this.#access = access;
     this.#onChanged = onChanged;
     this.#dialog = new MemberDialog(access, (change) => this.#apply(change));
+    this.#add.className = 'writes';
     this.#previous.ariaLabel = 'Previous members';
     this.#next.ariaLabel = 'Next members';
     this.#box.append(
@@ -191,7 +192,7 @@ export class CollectionView {
     const remove = button('×', () => void this.#remove(row));
     open.ariaLabel = `Open ${nameOf(row)}`;
     remove.ariaLabel = remove.title = `Remove ${nameOf(row)}`;
-    remove.className = 'bad';
+    remove.className = 'bad writes';
     remove.hidden = row.page.redisKey === undefined;
     // A click that ends a selection of text does not open the row.
     const onclick = (): unknown => getSelection()?.isCollapsed !== false && open.click();

@@ -14,14 +14,29 @@ export function localTime(time: string | Date): string {
 }
 
 /**
- * Converts a local time such as `09:30` or `2027-01-05 09:30:15` to ISO 8601. Any other text stays as it is,
+ * Converts a local time such as `9:30` or `2027-01-05 09:30:15.250` to ISO 8601. Any other text stays as it is,
  * and the node judges it.
  */
 export function momentOf(text: string, now: Date): string {
-  const match = /^(?:(\d{4}-\d\d-\d\d) )?(\d\d:\d\d)(:\d\d)?$/.exec(text);
+  const match = /^(?:(\d{4}-\d\d-\d\d) )?(\d?\d:\d\d)(?:(:\d\d)(\.\d{3})?)?$/.exec(text);
   if (match === null) return text;
-  const [, day = localTime(now).slice(0, 10), minute, second = ':00'] = match;
-  const time = new Date(`${day}T${minute}${second}`);
+  const [, day = localTime(now).slice(0, 10), minute, second = ':00', fraction = ''] = match;
+  const clock = `${minute!.padStart(5, '0')}${second}`;
+  const time = new Date(`${day}T${clock}${fraction}`);
   // A Date turns a time that does not exist, such as February 30, into another one.
-  return localTime(time) === `${day} ${minute}${second}` ? time.toISOString() : text;
+  return localTime(time) === `${day} ${clock}` ? time.toISOString() : text;
+}
+
+/**
+ * Rewrites the times in a node's message in the form that `momentOf` reads. They keep their milliseconds, because
+ * the user may paste the earliest time that an undo accepts. Quoted text, such as a key, stays as it is.
+ */
+export function withLocalTimes(message: string): string {
+  return message.replaceAll(
+    /"(?:[^"\\]|\\.)*"|(with its zone like \S+Z)|(\d{4}-\d\d-\d\dT[\d:]{8}(\.\d{3})Z)/g,
+    (all, example?: string, time?: string, fraction?: string) => {
+      if (example !== undefined) return 'like 9:30 or 2027-01-05 09:30';
+      return time === undefined ? all : localTime(time) + (fraction === '.000' ? '' : fraction);
+    },
+  );
 }

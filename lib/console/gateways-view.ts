@@ -39,11 +39,6 @@ export class GatewaysView {
       this.#access.report(note, error);
     }
   }
-
-  /** Hides the panel, because another token may see other gateways. */
-  clear(): void {
-    byId('section', 'gateways-panel').hidden = true;
-  }
 }
 
 function rowOf(report: GatewayReport): readonly (Node | string)[] {

@@ -6,7 +6,9 @@ import type { Access } from './access.ts';
 import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';
 import { KeyPast, type PastWrite } from './key-past.ts';
-import { ask, byId, download, element, hasPassed, say, visible } from './page.ts';
+import { hasPassed } from './node-clock.ts';
+import { ask, byId, download, element, say, visible } from './page.ts';
+import { whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, sizeOf } from './stored-value.ts';
 import { TaskDialog } from './task-dialog.ts';
 
@@ -125,7 +127,8 @@ export class HistoryView {
     say(byId('p', 'added-legend'), `+ ${describe(chosen)}`, 'good');
     const note = byId('p', 'difference-note');
     if (hasPages(chosen.value)) {
-      say(note, `${NO_MEMBERS} To go back, run shiplog undo with --key and --to ${chosen.position}.`);
+      const advice = ` To go back, run shiplog undo with --key and --to ${chosen.position}.`;
+      say(note, NO_MEMBERS + (this.#access.mayWrite ? advice : ''));
     } else if (hasPages(base?.value)) say(note, NO_MEMBERS);
     else say(note, lines.length === 0 ? 'The value is empty.' : remark);
     const box = byId('div', 'difference');
@@ -133,7 +136,7 @@ export class HistoryView {
     for (const line of lines) box.append(lineElementOf(line));
   }
 
-  /** Writes the old value, but only if the key is still as the list shows it. */
+  /** Writes the old value, but only if the key still has the value that the list shows as current. */
   async #putBack({ key, current }: KeyPast, write: PastWrite): Promise<void> {
     const note = byId('p', 'put-back-note');
     const { options, explanation } = deadlineFor(write, current);
@@ -142,7 +145,14 @@ export class HistoryView {
     byId('button', 'put-back').hidden = true;
     say(note, 'Writing …');
     try {
-      await this.#access.db.set(key, write.value!, { ...options, ifPosition: current?.position ?? null });
+      const { db } = this.#access;
+      const put = (ifPosition: string | null): Promise<unknown> =>
+        db.set(key, write.value!, { ...options, ifPosition });
+      if (current === null) await put(null);
+      else {
+        const seen = { key, value: current.value!, position: current.position };
+        await whileSameValue(db, seen, ({ position }) => put(position));
+      }
       this.#dialog.close();
       this.#onWritten(key);
     } catch (error) {
@@ -175,9 +185,11 @@ function deadlineFor(
   if (current?.expires !== undefined) {
     return { options: { ttl: 'keep' }, explanation: 'The key keeps its present deadline.' };
   }
-  if (expires === undefined) return { options: {}, explanation: '' };
+  // The key may get a deadline before the write.
+  const options = current === null ? {} : { ttl: 'keep' };
+  if (expires === undefined) return { options, explanation: '' };
   if (current !== null || hasPassed(expires)) {
-    return { options: {}, explanation: 'The key had a deadline then, but will not expire.' };
+    return { options, explanation: 'The key had a deadline then, but will not expire.' };
   }
   return { options: { expires }, explanation: `The key will expire at ${localTime(expires)}.` };
 }

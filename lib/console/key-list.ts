@@ -1,16 +1,8 @@
-import { queryOf } from '../client/calls/calls.ts';
 import { isShiplogError } from '../client/index.ts';
 import type { Access } from './access.ts';
-import {
-  type FolderPage,
-  PAGE_ENTRIES,
-  type PageRequest,
-  folderOf,
-  parentOf,
-  readFolderPage,
-} from './folders.ts';
+import { type FolderPage, PAGE_ENTRIES, folderOf, parentOf } from './folders.ts';
 import { type ListEntry, createRow, paintRow } from './key-row.ts';
-import { type Finding, NOTHING_FOUND, type SearchResult, searchKeys } from './key-search.ts';
+import { type Finding, NOTHING_FOUND, type SearchResult, readingsOf, searchKeys } from './key-search.ts';
 import { byId, placeRows, say } from './page.ts';
 import type { RedisSites } from './redis-sites.ts';
 
@@ -26,7 +18,6 @@ interface Row {
 }
 
 const EMPTY_PAGE: FolderPage = { folders: [], keys: [], next: undefined };
-const TIMEOUT_MS = 15_000;
 const SEARCH_HINT =
   "A search matches the beginning of a name, with any prefix that the application adds. A Redis key is stored under its gateway's prefix and its database, as in redis/0/user:7.";
 const WIDER_HINT =
@@ -39,6 +30,8 @@ export class KeyList {
    * an input element drops line breaks, which a key may contain.
    */
   prefix = '';
+  /** False if the user has reached the prefix by a click or a link. */
+  isTyped = false;
   /** False if the token's scope allows no reads at all. */
   mayRead = true;
   readonly #access: Access;
@@ -49,7 +42,6 @@ export class KeyList {
   #rows = new Map<string, Row>();
   #page = EMPTY_PAGE;
   #found = NOTHING_FOUND;
-  #isTyped = false;
   /** The last entry of each page that precedes the page being shown. The Previous button uses them. */
   #pageEnds: readonly string[] = [];
   #openKey: string | undefined;
@@ -79,10 +71,14 @@ export class KeyList {
     this.#list.addEventListener('keydown', (event) => this.#move(event));
   }
 
-  /** The prefix for Sizes, Undo and Watch. If all keys of the search are in one other place, it is that place. */
+  /** The prefix for Sizes and Watch. If all keys of the search are in one other place, it is that place. */
   get scope(): string {
     const { findings, isWider } = this.#found;
-    return countOf(this.#page) === 0 && findings.length === 1 && !isWider ? findings[0]!.prefix : this.prefix;
+    if (countOf(this.#page) > 0 || isWider) return this.prefix;
+    if (findings.length === 1) return findings[0]!.prefix;
+    // `session:*` means the keys under `session:`, also while there is none.
+    const readings = findings.length === 0 ? readingsOf(this.prefix, []) : [];
+    return readings.findLast((each) => !each.isWider)?.text ?? this.prefix;
   }
 
   async goTo(
@@ -90,7 +86,7 @@ export class KeyList {
     { pageEnds = [], isTyped = false }: { pageEnds?: readonly string[]; isTyped?: boolean } = {},
   ): Promise<void> {
     this.prefix = this.#input.value = prefix;
-    this.#isTyped = isTyped;
+    this.isTyped = isTyped;
     this.#found = NOTHING_FOUND;
     this.#pageEnds = pageEnds;
     await this.refresh();
@@ -135,7 +131,7 @@ export class KeyList {
   }
 
   async #readPage(signal: AbortSignal): Promise<FolderPage> {
-    const page = await this.#read({ prefix: this.prefix, after: this.#pageEnds.at(-1) }, signal);
+    const page = await this.#access.readFolder({ prefix: this.prefix, after: this.#pageEnds.at(-1) }, signal);
     if (countOf(page) > 0 || this.#pageEnds.length === 0) return page;
     // All keys of this page have been deleted, so the list shows the page before it.
     signal.throwIfAborted();
@@ -143,24 +139,13 @@ export class KeyList {
     return this.#readPage(signal);
   }
 
-  async #read(request: PageRequest, signal: AbortSignal): Promise<FolderPage> {
-    const allowed = this.#access.allowedPrefixes(request.prefix);
-    // A limited token can't list a range that is wider than its prefixes, so they stand in as the folders.
-    if (allowed[0] !== request.prefix) return { ...EMPTY_PAGE, folders: allowed };
-    return readFolderPage(
-      (range) =>
-        this.#access.document(`/keys${queryOf({ ...range, types: true })}`, { signal, totalMs: TIMEOUT_MS }),
-      request,
-    );
-  }
-
   /** A folder that the user has opened needs no search, unless it is empty. */
   async #search(page: FolderPage, signal: AbortSignal): Promise<SearchResult> {
     const hasOwnKeys = countOf(page) > 0;
-    if (this.prefix === '' || (hasOwnKeys && !this.#isTyped)) return NOTHING_FOUND;
+    if (this.prefix === '' || (hasOwnKeys && !this.isTyped)) return NOTHING_FOUND;
     return searchKeys(this.prefix, {
       sites: this.#sites,
-      read: (prefix, entriesMax) => this.#read({ prefix, entriesMax }, signal),
+      read: (prefix, entriesMax) => this.#access.readFolder({ prefix, entriesMax }, signal),
       hasOwnKeys,
     });
   }

@@ -4,7 +4,8 @@ import type { ValueSummary } from '../protocol/value-summary.ts';
 import { addressOfKey } from './address.ts';
 import type { ListedKey } from './folders.ts';
 import { digits } from './formats.ts';
-import { element, say, shortLink, timeLeft } from './page.ts';
+import { timeLeft } from './node-clock.ts';
+import { element, say, shortLink } from './page.ts';
 import type { RedisSites } from './redis-sites.ts';
 
 export interface ListEntry {

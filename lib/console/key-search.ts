@@ -18,6 +18,12 @@ export interface SearchResult {
   readonly isWider: boolean;
 }
 
+/** A search means the keys that begin with one of `bases`, followed by `text`. */
+interface Reading extends Pick<SearchResult, 'isWider'> {
+  readonly bases: readonly string[];
+  readonly text: string;
+}
+
 /** Reads the first entries under a prefix, as far as the token may read them. */
 export type ReadFolder = (prefix: string, entriesMax: number) => Promise<FolderPage>;
 
@@ -32,17 +38,32 @@ export async function searchKeys(
   { sites, read, hasOwnKeys }: { sites: RedisSites; read: ReadFolder; hasOwnKeys: boolean },
 ): Promise<SearchResult> {
   const databases = sites.databaseOf(search) === undefined ? await listDatabases(sites, read) : [];
-  // The name of a key may contain a wildcard, as that of a cached URL does.
-  const findings = await findIn(databases, search, read);
-  const stem = search.split(/[*?[]/, 1)[0]!;
-  if (findings.length > 0 || hasOwnKeys || stem === search) return { findings, isWider: false };
-  return {
-    findings: await findIn(stem === '' ? databases : ['', ...databases], stem, read),
-    isWider: search !== `${stem}*`,
-  };
+  for (const { bases, text, isWider } of readingsOf(search, databases)) {
+    const isLiteral = text === search;
+    // The list shows the keys that begin with the search itself.
+    const findings = await findIn(
+      bases.filter((base) => base !== '' || !isLiteral),
+      text,
+      read,
+    );
+    if (findings.length > 0 || hasOwnKeys) return { findings, isWider };
+  }
+  return NOTHING_FOUND;
 }
 
-async function listDatabases(sites: RedisSites, read: ReadFolder): Promise<readonly string[]> {
+/** Returns the ways to read a search. The first one that finds something counts. */
+export function readingsOf(search: string, databases: readonly string[]): readonly Reading[] {
+  // The name of a key may contain a wildcard, as that of a cached URL does.
+  const literal = { bases: ['', ...databases], text: search, isWider: false };
+  const stem = search.split(/[*?[]/, 1)[0]!;
+  if (stem === search) return [literal];
+  return [
+    literal,
+    { bases: stem === '' ? databases : literal.bases, text: stem, isWider: search !== `${stem}*` },
+  ];
+}
+
+export async function listDatabases(sites: RedisSites, read: ReadFolder): Promise<readonly string[]> {
   const pages = await Promise.all([...sites.prefixes].map((site) => read(site, DATABASES_MAX)));
   const databases = pages.flatMap(({ folders }) =>
     folders.flatMap((folder) => sites.databaseOf(folder) ?? []),

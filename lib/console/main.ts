@@ -20,7 +20,7 @@ import { ValueEditor } from './value-editor.ts';
 
 const STATUS_INTERVAL_MS = 2_000;
 
-const access = new Access(() => void start());
+const access = new Access();
 const sites = new RedisSites();
 const cluster = new ClusterView(access);
 const usage = new UsageView(access);
@@ -43,12 +43,12 @@ const queues = new QueuesView(access, sites, (key) => void editor.open(key));
 const keyHistory = new HistoryView(access, (key) =>
   showWrites(key === editor.key ? 'The old value is back.' : undefined),
 );
-const undo = new UndoView(access, showWrites);
+const undo = new UndoView(access, sites, showWrites);
 const sizes = new SizesView(access);
 const traffic = new TrafficView(access);
 
 byId('button', 'show-history').addEventListener('click', () => keyHistory.open(editor.key!));
-byId('button', 'show-undo').addEventListener('click', () => void undo.open(keys.scope));
+byId('button', 'show-undo').addEventListener('click', () => void undo.open(keys.prefix, keys.isTyped));
 byId('button', 'show-sizes').addEventListener('click', () => void sizes.open(keys.scope));
 byId('button', 'show-traffic').addEventListener('click', () => void traffic.open());
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
@@ -60,13 +60,10 @@ setInterval(() => {
 void start();
 
 /**
- * Fills the page, also for a new token. The status and the gateways come first, because they say which prefixes the
+ * Fills the page. The status and the gateways come first, because they say which prefixes the
  * token may read, and which hold Redis keys.
  */
 async function start(): Promise<void> {
-  sites.reset();
-  gateways.clear();
-  queues.clear();
   const status = await cluster.refresh();
   if (status !== undefined) await gateways.refresh();
   if (access.isRefused) return;
@@ -78,6 +75,7 @@ async function start(): Promise<void> {
 async function poll(): Promise<void> {
   const status = await cluster.refresh();
   editor.showDeadline();
+  usage.showAge();
   traffic.follow();
   if (status === undefined) return;
   usage.show(status);

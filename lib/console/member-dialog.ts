@@ -88,9 +88,10 @@ export class MemberDialog {
     if (type === 'hash') this.#show(type, row, first, others[0]!);
     else if (type === 'stream') this.#show(type, row, first, jsonOfFields(others));
     else this.#show(type, row, others[0] ?? '', first);
+    const isFixed = redisKey === undefined || !this.#access.mayWrite;
     // A sorted set's member is its identity, and a stream's entry never changes.
-    this.#text.readOnly ||= type === 'zset' || type === 'stream' || redisKey === undefined;
-    this.#line.readOnly = type !== 'zset' || redisKey === undefined;
+    this.#text.readOnly ||= type === 'zset' || type === 'stream' || isFixed;
+    this.#line.readOnly = type !== 'zset' || isFixed;
     this.#save.textContent = 'Save';
     this.#save.hidden = this.#line.readOnly && this.#text.readOnly;
     if (this.#line.readOnly) this.#field.focus();

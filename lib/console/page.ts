@@ -2,7 +2,6 @@
  * Finds and creates the page's elements, and waits for the user. Keys and values only ever become text nodes.
  * The page's content security policy forbids turning a string into HTML.
  */
-import { readableDuration } from '../base/readable-units.ts';
 import { type Address, formatAddress } from './address.ts';
 import type { StoredValue } from './stored-value.ts';
 
@@ -107,17 +106,6 @@ export function shortLink(
     ...parts.filter((part) => part.length > 0).map((part) => element('span', {}, part.join(''))),
   );
   return Object.assign(anchor, { className: 'short', title: visible(name), ariaLabel: visible(name) });
-}
-
-/** Returns the time until a deadline by the browser's clock, such as `6d 23h`. */
-export function timeLeft(expires: string): string {
-  const ms = Date.parse(expires) - Date.now();
-  return ms < 1_000 ? '0s' : readableDuration(ms);
-}
-
-/** Returns whether a deadline is over by the browser's clock. */
-export function hasPassed(expires: string): boolean {
-  return Date.parse(expires) <= Date.now();
 }
 
 export function download(key: string, value: StoredValue): void {

@@ -72,11 +72,6 @@ export class QueuesView {
     }
   }
 
-  /** Empties the panel, because another token may read other keys. */
-  clear(): void {
-    this.#show([]);
-  }
-
   #show(queues: readonly Queue[]): void {
     const databases = new Set(queues.map(({ key }) => this.#sites.databaseOf(key)?.prefix ?? ''));
     const sharedLength = databases.size === 1 ? [...databases][0]!.length : 0;

@@ -14,12 +14,6 @@ export class RedisSites {
   /** The default prefix, and those of the gateways that the page has heard of. */
   readonly prefixes = new Set([DEFAULT_PREFIX]);
 
-  /** Forgets the gateways, because another token may see others. */
-  reset(): void {
-    this.prefixes.clear();
-    this.prefixes.add(DEFAULT_PREFIX);
-  }
-
   /** Returns the database that holds this key or folder. Among nested sites, the innermost counts. */
   databaseOf(name: string): RedisDatabase | undefined {
     for (const site of [...this.prefixes].sort((one, other) => other.length - one.length)) {

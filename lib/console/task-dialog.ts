@@ -7,9 +7,12 @@ export class TaskDialog {
   readonly note: HTMLElement;
   readonly #access: Access;
   readonly #dialog: HTMLDialogElement;
+  readonly #reword: ((reason: string) => string) | undefined;
   #running: AbortController | undefined;
 
-  constructor(access: Access, id: string) {
+  /** @param reword changes the reason of a failure before the note shows it. */
+  constructor(access: Access, id: string, reword?: (reason: string) => string) {
+    this.#reword = reword;
     this.#access = access;
     this.#dialog = byId('dialog', id);
     this.note = byId('p', `${id}-note`);
@@ -26,8 +29,12 @@ export class TaskDialog {
   }
 
   open(title?: string): void {
-    if (title !== undefined) this.#dialog.querySelector('h2')!.textContent = title;
+    if (title !== undefined) this.setTitle(title);
     this.#dialog.showModal();
+  }
+
+  setTitle(title: string): void {
+    this.#dialog.querySelector('h2')!.textContent = title;
   }
 
   close(): void {
@@ -51,7 +58,7 @@ export class TaskDialog {
     try {
       await task(signal);
     } catch (error) {
-      if (!signal.aborted) this.#access.report(this.note, error);
+      if (!signal.aborted) this.#access.report(this.note, error, this.#reword);
     } finally {
       if (!signal.aborted) this.#running = undefined;
     }

@@ -1,16 +1,20 @@
-import { readableBytes } from '../base/readable-units.ts';
+import { readableBytes, readableDuration } from '../base/readable-units.ts';
 import type { Access, ShownStatus } from './access.ts';
 import { byId, say } from './page.ts';
 
 /** The pause after a count, as a multiple of how long the count took. The node counts keys one by one. */
 const PAUSE_FACTOR = 200;
+/** An older count shows its age. */
+const FRESH_MS_MAX = 5_000;
 
 /** Shows the number of keys and the disk use. A limited token gets only the number of its own keys. */
 export class UsageView {
   readonly #access: Access;
-  /** The prefixes that were counted last, and the position that the node showed at that time. */
-  #counted: { readonly prefixes: string; readonly position: string } | undefined;
+  /** The position that the node showed before the last count of the token's own keys. */
+  #countedPosition: string | undefined;
   #countDueMs = 0;
+  /** The last time at which the shown number was known to be right. */
+  #rightMs = 0;
 
   constructor(access: Access) {
     this.#access = access;
@@ -20,36 +24,43 @@ export class UsageView {
     byId('p', 'disk').hidden = 'token' in status;
     if ('token' in status) return void this.#countOwnKeys(status.positions.visible);
     const { usedBytes, freeBytes } = status.disk;
-    this.#counted = undefined;
-    showKeyCount(status.keyCount ?? null);
+    this.#showKeyCount(status.keyCount ?? null, performance.now() - (status.keyCountAgeMs ?? 0));
     say(byId('strong', 'disk-used'), readableBytes(usedBytes));
     say(byId('span', 'disk-free'), freeBytes === null ? '' : `, ${readableBytes(freeBytes)} free`);
   }
 
+  /** The count also ages while the node does not answer. */
+  showAge(): void {
+    const ageMs = performance.now() - this.#rightMs;
+    say(byId('span', 'key-age'), ageMs > FRESH_MS_MAX ? ` (${readableDuration(ageMs)} ago)` : '');
+  }
+
   async #countOwnKeys(position: string): Promise<void> {
-    const prefixes = this.#access.allowedPrefixes('');
-    const counting = { prefixes: JSON.stringify(prefixes), position };
-    const beganMs = Date.now();
-    if (counting.prefixes !== this.#counted?.prefixes) showKeyCount(null);
-    else if (position === this.#counted.position || beganMs < this.#countDueMs) return;
-    this.#counted = counting;
-    // No other count of these prefixes begins while this one runs.
+    const beganMs = performance.now();
+    if (position === this.#countedPosition) {
+      this.#rightMs = beganMs;
+      return this.showAge();
+    }
+    if (beganMs < this.#countDueMs) return;
+    // No other count begins while this one runs.
     this.#countDueMs = Infinity;
+    const prefixes = this.#access.allowedPrefixes('');
     // After a failure the page shows no number. The list of keys reports the cause.
     const total = await Promise.all(prefixes.map((prefix) => this.#access.db.count({ prefix }))).then(
       (counts) => counts.reduce((sum, count) => sum + count),
       () => null,
     );
-    // The user may have entered another token meanwhile.
-    if (this.#counted !== counting) return;
-    this.#countDueMs = beganMs + PAUSE_FACTOR * (Date.now() - beganMs);
-    showKeyCount(total, ' for this token');
+    this.#countedPosition = position;
+    this.#countDueMs = beganMs + PAUSE_FACTOR * (performance.now() - beganMs);
+    this.#showKeyCount(total, beganMs, ' for this token');
   }
-}
 
-function showKeyCount(count: number | null, remark = ''): void {
-  byId('p', 'key-total').hidden = count === null;
-  if (count === null) return;
-  say(byId('strong', 'key-count'), count.toLocaleString('en'));
-  say(byId('span', 'key-unit'), `${count === 1 ? 'key' : 'keys'}${remark}`);
+  #showKeyCount(count: number | null, rightMs: number, remark = ''): void {
+    byId('p', 'key-total').hidden = count === null;
+    if (count === null) return;
+    this.#rightMs = rightMs;
+    say(byId('strong', 'key-count'), count.toLocaleString('en'));
+    say(byId('span', 'key-unit'), `${count === 1 ? 'key' : 'keys'}${remark}`);
+    this.showAge();
+  }
 }

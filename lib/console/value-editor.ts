@@ -1,21 +1,20 @@
-import { textOf } from '../client/calls/bytes.ts';
 import {
   WHOLE_COLLECTION_BYTES_MAX,
   asOneValue,
   readWholeCollection,
 } from '../redis/client/collection-call.ts';
-import { type Entry, PreconditionFailed, isShiplogError } from '../client/index.ts';
+import { PreconditionFailed, isShiplogError } from '../client/index.ts';
 import { prefixOfHashedKey } from '../redis/protocol/collection-document.ts';
 import { isPageKey, splitPageKey } from '../protocol/pages.ts';
 import type { Access } from './access.ts';
 import { type PageCopy, copyPages } from './collection-pages.ts';
 import { CollectionView } from './collection-view.ts';
 import { amount, localTime } from './formats.ts';
-import { ask, byId, download, hasPassed, say, timeLeft, visible } from './page.ts';
+import { hasPassed, timeLeft } from './node-clock.ts';
+import { ask, byId, download, say, visible } from './page.ts';
+import { type StoredEntry, readEntry, whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, isMarked, sizeOf } from './stored-value.ts';
 import { ValueField } from './value-field.ts';
-
-type StoredEntry = Entry<StoredValue>;
 
 interface DeletedEntry extends StoredEntry {
   readonly pages: readonly PageCopy[];
@@ -34,7 +33,7 @@ export interface ValueEditorListener {
   onKey(key: string | undefined): void;
 }
 
-/** Edits one key. Every write is conditional on the key being unchanged since the editor loaded it. */
+/** Edits one key. Every write is conditional on the value that the editor has loaded, unless the user waives that. */
 export class ValueEditor {
   /** The key that the user has opened or saved, even if it does not exist or could not be loaded. */
   key: string | undefined;
@@ -178,14 +177,16 @@ export class ValueEditor {
     this.#hide('Loading …');
     await this.#read(key);
     if (this.#entry === undefined) {
-      say(this.#note, 'This key does not exist. Save to make it, or look into its history.');
+      const advice = this.#access.mayWrite ? 'Save to make it, or look' : 'Look';
+      say(this.#note, `This key does not exist. ${advice} into its history.`);
     }
-    this.#field.focus();
+    // On a phone, the editor lies below the keys. A field scrolls into view when it gets the focus.
+    if (this.#display.kind === 'table') byId('section', 'editor-panel').scrollIntoView({ block: 'nearest' });
+    else this.#field.focus();
   }
 
   async #read(key: string): Promise<void> {
-    const found = await this.#access.db.entryBytes(key);
-    const entry = found && { ...found, key, value: textOf(found.value) ?? found.value };
+    const entry = await readEntry(this.#access.db, key);
     const display = entry === undefined ? FIELD : await this.#prepareDisplay(entry);
     this.#show(key, entry, display);
   }
@@ -222,10 +223,12 @@ export class ValueEditor {
     const isNewKey = this.key === undefined && !this.#form.hidden;
     if (isNewKey || !(await this.#mayLeave())) return;
     this.key = undefined;
-    this.#hide('Choose a key, or make a new one.');
+    this.#hide('Choose a key.');
   }
 
   async #save(): Promise<void> {
+    // Enter submits the form even if its button is hidden.
+    if (!this.#access.mayWrite) return;
     if (this.#display.kind !== 'field') return this.#saveDeadline();
     const warning =
       this.#field.isChanged && isMarked(this.#field.value) ? TYPED_COLLECTION : this.#field.warning;
@@ -244,10 +247,11 @@ export class ValueEditor {
   }
 
   async #saveDeadline(): Promise<void> {
-    const { key, position } = this.#entry!;
+    const { db } = this.#access;
+    const { key } = this.#entry!;
     const ttl = this.#ttl.value.trim();
     if (ttl === '') return;
-    await this.#access.db.touch(key, ttl, { ifPosition: position });
+    await whileSameValue(db, this.#entry!, ({ position }) => db.touch(key, ttl, { ifPosition: position }));
     this.#ttl.value = '';
     this.#listener.onWritten();
     await this.#reloadAfterWrite(key, 'Saved.');
@@ -256,13 +260,18 @@ export class ValueEditor {
   async #write(key: string, value: StoredValue): Promise<void> {
     const { db } = this.#access;
     const ttl = this.#ttl.value.trim() || 'keep';
-    const { position } = await db.set(key, value, { ifPosition: this.#entry?.position ?? null, ttl });
+    let old: StoredEntry | undefined;
+    const replace = (entry?: StoredEntry): Promise<{ readonly position: string | null }> => {
+      old = entry;
+      return db.set(key, value, { ifPosition: entry?.position ?? null, ttl });
+    };
+    const { position } = await (this.#entry ? whileSameValue(db, this.#entry, replace) : replace());
     this.key = key;
     this.#listener.onWritten();
     // Close the form if the response lacks the write's log position, as with `ackDefault: "memory"`. The next
     // save would need that position to check that nobody else has changed the key.
     if (position === null) return this.#hide('');
-    this.#show(key, { ...this.#entry, key, value, position });
+    this.#show(key, { ...old, key, value, position });
     if (ttl !== 'keep') await this.#loadDeadline({ key, value, position });
   }
 
@@ -303,10 +312,33 @@ export class ValueEditor {
     const pages = await copyPages(this.#access.db, entry.key, entry.value);
     const remark = pages === undefined ? ' There will be no Undo button for this large collection.' : '';
     if (!(await ask(`Delete ${visible(entry.key)}?${remark}`, 'Delete'))) return;
-    await this.#access.db.del(entry.key, { ifPosition: entry.position });
+    const { db } = this.#access;
+    try {
+      const deleted = await whileSameValue(db, entry, async (present) => {
+        await db.del(entry.key, { ifPosition: present.position });
+        return present;
+      });
+      this.#showDeleted('Deleted.', pages && { ...deleted, pages });
+    } catch (error) {
+      if (!(error instanceof PreconditionFailed)) throw error;
+      await this.#deleteChanged(entry.key);
+    }
+  }
+
+  /** A busy queue changes between any read and delete. So this delete has no condition, and no copy to put back. */
+  async #deleteChanged(key: string): Promise<void> {
+    const question = `${visible(key)} has changed since you opened it. Delete it anyway? There will be no Undo button.`;
+    if (!(await ask(question, 'Delete anyway'))) {
+      return say(this.#note, 'Nothing was deleted. Reload the key to see how it has changed.', 'bad');
+    }
+    await this.#access.db.del(key);
+    this.#showDeleted('Deleted. Its history has the last value.', undefined);
+  }
+
+  #showDeleted(note: string, deleted: DeletedEntry | undefined): void {
     this.key = undefined;
-    this.#hide('Deleted.', 'good');
-    this.#offerUndo(pages && { ...entry, pages });
+    this.#hide(note, 'good');
+    this.#offerUndo(deleted);
     this.#undo.focus();
     this.#listener.onWritten();
   }
@@ -350,7 +382,8 @@ export class ValueEditor {
     this.#offerUndo(undefined);
     byId('button', 'show-history').hidden = this.key === undefined;
     this.#key.value = visible(key);
-    this.#key.readOnly = entry !== undefined;
+    this.#key.readOnly = entry !== undefined || !this.#access.mayWrite;
+    this.#ttl.readOnly = !this.#access.mayWrite;
     this.#ttl.value = '';
     for (const id of ['reload', 'download', 'delete']) byId('button', id).hidden = entry === undefined;
     this.#form.hidden = false;
@@ -372,6 +405,7 @@ export class ValueEditor {
     this.#collection.hide();
     byId('label', 'text-label').textContent = typeof value === 'string' ? 'Text' : 'Bytes';
     say(this.#note, this.#field.show(value, display.kind === 'locked' ? display.reason : undefined));
+    this.#text.readOnly ||= !this.#access.mayWrite;
   }
 
   #hide(note: string, tone?: 'good'): void {

@@ -34,7 +34,7 @@ describe('a Redis collection in the console', () => {
   let redis: Redis;
   let page: Page;
   const complaints: string[] = [];
-  const { button, field, sees, expectAccessible } = stepsOn(() => page);
+  const { button, field, sees, enterToken, expectAccessible } = stepsOn(() => page);
 
   /** All tests share the page of a replica, with a token that is limited to one database. */
   before(async function () {
@@ -71,16 +71,11 @@ describe('a Redis collection in the console', () => {
   const says = (text: string | RegExp): Promise<void> =>
     page.locator('#editor-note').getByText(text).waitFor();
 
-  async function enterToken(token: string): Promise<void> {
-    await field('Access token').fill(token);
-    await button('Continue').click();
-  }
-
   async function open(name: string, key = PREFIX + name): Promise<void> {
     // On a busy machine, the replica falls out of step, and would show an earlier value.
     await replica.caughtUpWith(primary);
     await page.evaluate(`location.hash = ${JSON.stringify(`#key=${encodeURIComponent(key)}`)}`);
-    await page.locator('#delete').waitFor();
+    await page.locator('#reload').waitFor();
     await eventually(async () => (await field('Key').inputValue()).endsWith(key.slice(-name.length)));
   }
 
@@ -409,14 +404,48 @@ describe('a Redis collection in the console', () => {
     await says('this key exists already');
   });
 
-  it('shows members to a token that may only read, and refuses its changes', async () => {
+  it('deletes a queue that keeps changing, after a second question', async () => {
+    await redis.rpush('busy', 'a');
+    await open('busy');
+    await page.route(/\/(batch|del)\b/, async (route) => {
+      await redis.rpush('busy', 'next');
+      await route.continue();
+    });
+    for (const answer of ['Cancel', 'Delete anyway']) {
+      expect(await redis.exists('busy')).to.equal(1);
+      await button('Delete').click();
+      await page.locator('#agree').click();
+      await sees('has changed since you opened it. Delete it anyway?');
+      await button(answer).click();
+      await says(answer === 'Cancel' ? 'Nothing was deleted.' : 'Deleted.');
+    }
+    await page.unrouteAll();
+    expect([await redis.exists('busy'), await button('Undo').count()]).to.deep.equal([0, 0]);
+  });
+
+  it('scrolls into view when the user taps it on a phone', async () => {
+    await Promise.all(names(30).map((name) => redis.sadd(`phone:${name}`, 'a')));
+    await replica.caughtUpWith(primary);
+    const viewport = page.viewportSize()!;
+    await page.setViewportSize({ width: 360, height: 640 });
+    await page.evaluate(`location.hash = '#prefix=${PREFIX}phone:'`);
+    await sees('Choose a key');
+    await page.getByRole('link', { name: 'phone:member-0-' }).click();
+    await eventually(() =>
+      page.evaluate<boolean>(
+        `document.querySelector('#collection:not([hidden]) tbody')?.getBoundingClientRect().bottom < innerHeight`,
+      ),
+    );
+    await page.setViewportSize(viewport);
+  });
+
+  it('shows members to a token that may only read, and offers no change', async () => {
     await redis.sadd('kept', 'a', 'b');
     await button('Change token').click();
     await enterToken(READER);
     await open('kept');
-    await button('Remove member a').click();
-    await button('Remove').click();
-    await sees('client-write');
-    expect(await redis.scard('kept')).to.equal(2);
+    await button('Open member a').click();
+    expect(await dialog().getByLabel('Member', { exact: true }).isEditable()).to.equal(false);
+    expect(await button(/^(Add|Remove|Save|Delete)/).count()).to.equal(0);
   });
 });

@@ -55,7 +55,7 @@ describe('the console', () => {
     page = await openConsole(browser!, `${url}/${fragment}`, options, complaints);
   }
 
-  const { button, entries, entry, field, sees, expectAccessible } = stepsOn(() => page);
+  const { button, entries, entry, field, sees, enterToken, expectAccessible } = stepsOn(() => page);
   const seesMember = (name: RegExp): Promise<void> => page.getByRole('row', { name }).waitFor();
 
   async function open(key: string, shownAs = key): Promise<void> {
@@ -187,18 +187,13 @@ describe('the console', () => {
     await writeFile(tokenFile, `client-read ${secret}\nreplication ${'n'.repeat(32)}\n`, { mode: 0o600 });
     const guarded = await cluster.start('guarded', { 'token-file': tokenFile });
     await visit(guarded);
-    await field('Access token').fill('wrong');
-    await button('Continue').click();
+    await enterToken('wrong');
     await sees('does not know this token');
     await expectAccessible();
-    await field('Access token').fill(`client-read ${secret}`);
-    await button('Continue').click();
+    await enterToken(`client-read ${secret}`);
     await sees('No keys here.');
     await page.reload();
-    await button('New key').click();
-    await field('Key').fill('key');
-    await button('Save').click();
-    await sees('expected one for client-write');
+    await sees('This token only reads');
     page = await page.context().newPage();
     await page.goto(guarded.url);
     await sees('This node needs a token');
@@ -213,8 +208,7 @@ describe('the console', () => {
     const all = connect(teams.url, { token: admin });
     await all.batch(['shop/a', 'shop/cart/1', 'shared:b', 'bank/c'].map((set) => ({ set, value: 'v' })));
     await visit(teams, {}, '#key=shop/a');
-    await field('Access token').fill(line);
-    await button('Continue').click();
+    await enterToken(line);
     await sees('3 keys for this token');
     await field('Text').fill('ours');
     await field('Expires in').fill('1h');
@@ -233,6 +227,29 @@ describe('the console', () => {
     await sees('This token has no access to these keys.');
     await page.locator('#editor-note.bad', { hasText: 'shop/' }).waitFor();
     await teams.kill();
+  });
+
+  it("counts down by the node's clock, whatever the browser's says", async () => {
+    await db.set('clock/a', 'v', { ttl: '150min' });
+    await visit(primary);
+    await page.clock.setFixedTime(Date.now() + 86_400_000);
+    await page.reload();
+    await open('clock/a');
+    await entries()
+      .getByText(/^2h \d+m$/)
+      .waitFor();
+    expect(await page.locator('#deadline').textContent()).to.match(/^expires /);
+    expect(await field('Expires in').getAttribute('placeholder')).to.match(/^2h \d+m$/);
+  });
+
+  it('shows the age of a stale count of keys', async () => {
+    await visit(primary);
+    const status = { ...(await primary.status()), keyCount: 5_000_000 };
+    let keyCountAgeMs = 2 * 3_600_000;
+    await page.route('**/status*', (route) => route.fulfill({ json: { ...status, keyCountAgeMs } }));
+    await sees('5,000,000 keys (2h 0m ago)');
+    keyCountAgeMs = 0;
+    await sees(/^5,000,000 keys$/);
   });
 
   it('sets, shows and removes a deadline', async () => {

@@ -7,7 +7,7 @@ import { type Client, connect } from '../../lib/client/index.ts';
 import { pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { TrafficDocument } from '../../lib/protocol/traffic-document.ts';
 import { launchChromium } from '../support/chromium.ts';
-import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
 import { openConsole, stepsOn } from './page-steps.ts';
 
@@ -26,7 +26,7 @@ describe("the console's dialogs", () => {
   let page: Page;
   const complaints: string[] = [];
   const pages = new Map<NodeProcess, Page>();
-  const { button, field, sees, expectAccessible } = stepsOn(() => page);
+  const { button, field, sees, enterToken, expectAccessible } = stepsOn(() => page);
 
   before(async function () {
     requires(this, 'chromium-headless-shell');
@@ -64,12 +64,11 @@ describe("the console's dialogs", () => {
   async function visit(node: NodeProcess, fragment: string, token?: string): Promise<void> {
     await replica.caughtUpWith(primary);
     const known = pages.get(node);
-    page = known ?? (await openConsole(browser!, node.url, {}, complaints));
+    page = known ?? (await openConsole(browser!, node.url, { timezoneId: 'Asia/Kolkata' }, complaints));
     pages.set(node, page);
     if (token !== undefined) {
       if (known !== undefined) await button('Change token').click();
-      await field('Access token').fill(token);
-      await button('Continue').click();
+      await enterToken(token);
       await sees(token === TOKENS.shop ? 'keys for this token' : 'on disk');
     }
     await page.goto(`${node.url}/#`);
@@ -225,6 +224,108 @@ describe("the console's dialogs", () => {
     expect(await values()).to.deep.equal([undefined, undefined, 'later', undefined]);
   });
 
+  it('save, put back and delete a key whose TTL is renewed meanwhile', async () => {
+    const renew = async (ttl: string): Promise<string | undefined> => {
+      await db.touch('renewed', ttl);
+      return (await db.entry('renewed'))!.expires;
+    };
+    await db.set('renewed', 'first');
+    await visit(replica, '#key=renewed');
+    await field('Text').fill('second');
+    await db.set('renewed', 'first');
+    await click('Save');
+    await sees(/^Saved\.$/);
+    await click('History');
+    await sees('No older write is known');
+    const expires = await renew('1h');
+    await putBack(1);
+    await sees('The old value is back.');
+    expect(await db.entry('renewed')).to.include({ value: 'first', expires });
+    const lastExpires = await renew('2h');
+    await deleteOpenKey();
+    await click('Undo');
+    await sees('The key is back.');
+    expect(await db.entry('renewed')).to.include({ value: 'first', expires: lastExpires });
+  });
+
+  it('list a large delete beside a writer as one change, and earlier changes on demand', async () => {
+    await db.batch([{ set: 'mass/first', value: '' }]);
+    for (let count = 0; count < 5; count += 1) {
+      await db.set(`mass/${count}`, '');
+      await primary.request('DELETE', `/keys?prefix=mass/${count}`);
+    }
+    for (let part = 0; part < 6; part += 1) {
+      await db.batch(
+        Array.from({ length: 2_501 }, (_, index) => ({ set: `mass/old/${part}-${index}`, value: '' })),
+      );
+    }
+    let isDeleted = false;
+    const writing = (async (): Promise<void> => {
+      do await db.set('mass/live', '');
+      while (!isDeleted);
+    })();
+    await primary.request('DELETE', '/keys?prefix=mass/old/');
+    isDeleted = true;
+    await writing;
+    await visit(primary, '#prefix=mass/');
+    await click('Undo…');
+    await sees(/Not listed: at least \d+ earlier change/);
+    // On a slow machine, the writer's pauses make further rows.
+    await eventually(async () => {
+      if (await button('Show earlier changes').isVisible()) await click('Show earlier changes');
+      await page.getByText('Reading the log').waitFor({ state: 'hidden' });
+      return (await rowsOf('undo-changes')).some((row) => row.startsWith('set mass/first'));
+    });
+    const deletes = (await rowsOf('undo-changes')).filter((row) => row.startsWith('deleted'));
+    expect(deletes.map((row) => row.replace(/ \d{4}-.*/, ''))).to.deep.equal([
+      'deleted mass/old/0-0 and 15,005 more',
+      ...[4, 3, 2, 1, 0].map((count) => `deleted mass/${count}`),
+    ]);
+    await page.getByRole('row', { name: 'deleted mass/old/' }).getByRole('button').click();
+    await sees('15,006 to bring back');
+  });
+
+  it('undo what a search means, although its keys and their Redis databases are gone', async () => {
+    const undoDelete = async (search: string, place: string): Promise<void> => {
+      await field('Keys that begin with').fill(search);
+      await click('Undo…');
+      if (place.startsWith('redis/')) await field('Where').selectOption(`${place}*`);
+      await sees(new RegExp(`under ${place}$`));
+      await page.getByRole('row', { name: 'deleted' }).getByRole('button').click();
+      await expectAccessibleInBothLooks();
+      await click('Change 1 key');
+      await sees('Changed 1 key.');
+      await click('Close');
+    };
+    const keys = ['session:1', 'redis/0/other', 'redis/3/cart:1', 'redis/12/cart:1'];
+    await db.batch(keys.map((set) => ({ set, value: 'v' })));
+    await db.batch(keys.map((del) => ({ del })));
+    await visit(primary, '#');
+    await field('Keys that begin with').fill('session:*');
+    await sees('No keys here');
+    await click('Watch');
+    await sees(/^Watching session:$/);
+    await click('Stop');
+    await undoDelete('session:*', 'session:');
+    await undoDelete('cart:*', 'redis/3/cart:');
+    await undoDelete('cart:', 'redis/12/cart:');
+    expect(await Promise.all(keys.map((key) => db.get(key)))).to.deep.equal(['v', undefined, 'v', 'v']);
+    await field('Keys that begin with').fill('session:*:x');
+    await click('Undo…');
+    await sees('also covers keys that do not match your pattern');
+  });
+
+  it("read a moment, and explain its refusal, in the browser's time zone", async () => {
+    await visit(primary, '#prefix=zone/');
+    await click('Undo…');
+    await field('Back to').fill('2999-01-05 9:30');
+    await click('Preview');
+    await sees(/is 2999-01-05 09:30:00, expected a time in the past: it is now [\d-]+ [\d:.]+$/);
+    await field('Back to').fill('2001-01-05 9:30');
+    await click('Preview');
+    await sees(/go back to 2001-01-05 09:30:00: .* choose [\d-]+ [\d:.]+ \(position/);
+  });
+
   it('explain a wrong moment, and finish an undo that broke off', async () => {
     const { position } = await db.set('half/1', 'good');
     await db.set('half/1', 'bad');
@@ -232,7 +333,7 @@ describe("the console's dialogs", () => {
     await click('Undo…');
     await field('Back to').fill('lately');
     await click('Preview');
-    await sees('expected a time');
+    await sees('expected a time like 9:30');
     await field('Back to').fill(position!);
     await page.route(/dry-run=false/, (route) => route.fulfill({ body: '' }), { times: 1 });
     await click('Preview', 'Change 1 key');
@@ -254,15 +355,33 @@ describe("the console's dialogs", () => {
     expect(href).to.equal(`${primary.url}/#prefix=away/`);
   });
 
-  it('say that there is no archive, and that a token may only read', async () => {
+  it('say that there is no archive, and offer no change to a token that may only read', async () => {
     await visit(guarded, '#key=bank/c', TOKENS.reader);
+    await sees('5 bytes');
+    await sees('This token only reads');
+    for (const label of ['Text', 'Expires in']) expect(await field(label).isEditable()).to.equal(false);
+    expect(await button(/^(New key|Undo…|Save|Delete)$/).count()).to.equal(0);
+    await expectAccessibleInBothLooks();
     await click('History');
     await sees('This node has no archive');
-    await putBack(1);
-    await sees('expected one for client-write');
-    await click('Close', 'Undo…');
-    await sees('expected one for client-write');
-    expect(await connect(guarded.url, { token: TOKENS.reader }).get('bank/c')).to.equal('newer');
+    await writes().nth(1).click();
+    expect(await button(/^(Put this back|Download this)$/).allTextContents()).to.deep.equal([
+      'Download this',
+    ]);
+  });
+
+  it('keep nothing that the previous token has read, and end its watch', async () => {
+    await visit(guarded, '#key=bank/c', TOKENS.admin);
+    await sees('5 bytes');
+    await click('History');
+    await sees('No older write is known');
+    await click('Close', 'Watch');
+    await sees('Watching bank/');
+    await click('Change token');
+    await enterToken(TOKENS.shop);
+    await page.locator('#editor-note.bad', { hasText: 'shop/' }).waitFor();
+    expect([await field('Text').inputValue(), await button('Watch').count()]).to.deep.equal(['', 1]);
+    expect(await page.content()).not.to.match(/newer|Watching/);
   });
 
   it('keep a limited token to its prefixes', async () => {

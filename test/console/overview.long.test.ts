@@ -22,7 +22,7 @@ describe("the console's overview of Redis data", () => {
   let shop: Wire;
   let page: Page;
   const complaints: string[] = [];
-  const { button, entry, field, sees, expectAccessible } = stepsOn(() => page);
+  const { button, entry, field, sees, enterToken, expectAccessible } = stepsOn(() => page);
 
   before(async function () {
     requires(this, 'chromium-headless-shell');
@@ -81,8 +81,7 @@ describe("the console's overview of Redis data", () => {
 
   async function visit(token: string, fragment: string, options: BrowserContextOptions = {}): Promise<void> {
     page = await openConsole(browser!, `${node.url}/${fragment}`, options, complaints);
-    await field('Access token').fill(token);
-    await button('Continue').click();
+    await enterToken(token);
   }
 
   /** Waits until these are the rows, with a bar between their cells. */

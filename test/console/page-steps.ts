@@ -9,6 +9,8 @@ export interface PageSteps {
   readonly entry: (name: string) => Locator;
   readonly field: (label: string) => Locator;
   readonly sees: (text: string | RegExp) => Promise<void>;
+  /** Resolves when the page has loaded anew. */
+  readonly enterToken: (token: string) => Promise<void>;
   readonly expectAccessible: () => Promise<void>;
 }
 
@@ -41,6 +43,13 @@ export function stepsOn(page: () => Page): PageSteps {
     entry: (name) => entries().getByRole('link', { name, exact: true }),
     field: (label) => page().getByLabel(label, { exact: true }),
     sees: (text) => page().getByText(text).filter({ visible: true }).first().waitFor(),
+    async enterToken(token) {
+      await page().getByLabel('Access token').fill(token);
+      await Promise.all([
+        page().waitForEvent('load'),
+        page().getByRole('button', { name: 'Continue' }).click(),
+      ]);
+    },
     expectAccessible: () => expectAccessible(page()),
   };
 }
