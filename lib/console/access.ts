@@ -11,7 +11,7 @@ import { jsonLines } from '../client/request/json-lines.ts';
 import type { LimitedStatus, NodeStatus } from '../protocol/status-document.ts';
 import { ConsoleClient, NODE_URL } from './console-client.ts';
 import { type FolderPage, type PageRequest, readFolderPage } from './folders.ts';
-import { setNodeTime } from './node-clock.ts';
+import { NodeClock } from './node-clock.ts';
 import { byId, say } from './page.ts';
 
 /** Clusters under different paths of one proxy share the tab's storage, but must not get each other's token. */
@@ -35,6 +35,7 @@ export class Access {
   /** A page has one token for all its life, so nothing that another token has read can stay in it. */
   readonly #token = sessionStorage.getItem(STORED_AS) ?? undefined;
   readonly db = new ConsoleClient(this.#token);
+  readonly clock = new NodeClock();
   /** False if the last status says that the token may not write. The style sheet then hides the class `writes`. */
   mayWrite = true;
   /** True after the node has demanded a valid token. Polling pauses until the user enters one. */
@@ -64,7 +65,7 @@ export class Access {
     this.#prefixes = 'token' in status ? status.token.prefixes : [''];
     this.mayWrite = status.mayWrite !== false;
     byId('p', 'read-only').hidden = this.mayWrite;
-    if (status.timeMs !== undefined) setNodeTime(status.timeMs);
+    if (status.timeMs !== undefined) this.clock.set(status.timeMs);
     return status;
   }
 

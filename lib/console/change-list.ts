@@ -1,7 +1,6 @@
 import { type Change, PositionCompacted } from '../client/index.ts';
 import type { Access } from './access.ts';
 import { addressOfKey } from './address.ts';
-import { nodeTime } from './node-clock.ts';
 import { byId, element, link, say, untilUserReturns, visible } from './page.ts';
 import { StreamPermit } from './stream-permit.ts';
 
@@ -92,7 +91,7 @@ export class ChangeList {
   }
 
   #paint(): void {
-    const time = nodeTime().toLocaleTimeString('en-GB');
+    const time = this.#access.clock.now().toLocaleTimeString('en-GB');
     for (const { key, deleted } of this.#unpainted.splice(0)) {
       const verb = deleted === undefined ? 'set' : deleted === 'expired' ? 'expired' : 'deleted';
       this.#list.prepend(

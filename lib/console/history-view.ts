@@ -6,7 +6,7 @@ import type { Access } from './access.ts';
 import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';
 import { KeyPast, type PastWrite } from './key-past.ts';
-import { hasPassed } from './node-clock.ts';
+import type { NodeClock } from './node-clock.ts';
 import { ask, byId, download, element, say, visible } from './page.ts';
 import { whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, sizeOf } from './stored-value.ts';
@@ -139,7 +139,7 @@ export class HistoryView {
   /** Writes the old value, but only if the key still has the value that the list shows as current. */
   async #putBack({ key, current }: KeyPast, write: PastWrite): Promise<void> {
     const note = byId('p', 'put-back-note');
-    const { options, explanation } = deadlineFor(write, current);
+    const { options, explanation } = deadlineFor(write, current, this.#access.clock);
     const warning = isQueue(write) || isQueue(current) ? `${QUEUE_WARNING} ` : '';
     if (!(await ask(`Put this value of ${visible(key)} back? ${warning}${explanation}`, 'Put back'))) return;
     byId('button', 'put-back').hidden = true;
@@ -181,6 +181,7 @@ function isQueue(write: PastWrite | null): boolean {
 function deadlineFor(
   { expires }: PastWrite,
   current: PastWrite | null,
+  clock: NodeClock,
 ): { options: { ttl?: string; expires?: string }; explanation: string } {
   if (current?.expires !== undefined) {
     return { options: { ttl: 'keep' }, explanation: 'The key keeps its present deadline.' };
@@ -188,7 +189,7 @@ function deadlineFor(
   // The key may get a deadline before the write.
   const options = current === null ? {} : { ttl: 'keep' };
   if (expires === undefined) return { options, explanation: '' };
-  if (current !== null || hasPassed(expires)) {
+  if (current !== null || clock.hasPassed(expires)) {
     return { options, explanation: 'The key had a deadline then, but will not expire.' };
   }
   return { options: { expires }, explanation: `The key will expire at ${localTime(expires)}.` };

@@ -200,7 +200,7 @@ export class KeyList {
     for (const { entry, row } of this.#rows.values()) {
       const isOpen = entry.kind === 'key' && entry.name === this.#openKey;
       row.querySelector('a')!.ariaCurrent = isOpen ? 'true' : null;
-      paintRow(row, entry, this.#sites);
+      paintRow(row, entry, this.#sites, this.#access.clock);
     }
   }
 

@@ -4,7 +4,7 @@ import type { ValueSummary } from '../protocol/value-summary.ts';
 import { addressOfKey } from './address.ts';
 import type { ListedKey } from './folders.ts';
 import { digits } from './formats.ts';
-import { timeLeft } from './node-clock.ts';
+import type { NodeClock } from './node-clock.ts';
 import { element, say, shortLink } from './page.ts';
 import type { RedisSites } from './redis-sites.ts';
 
@@ -34,7 +34,12 @@ export function createRow({ kind, name, label }: ListEntry, follow: () => void):
 }
 
 /** Updates what a row says beside its name. */
-export function paintRow(row: HTMLLIElement, { kind, name, listed }: ListEntry, sites: RedisSites): void {
+export function paintRow(
+  row: HTMLLIElement,
+  { kind, name, listed }: ListEntry,
+  sites: RedisSites,
+  clock: NodeClock,
+): void {
   const [first, size, lifetime] = row.querySelectorAll('small');
   if (listed === undefined) {
     return say(first!, sites.remarkOn(kind === 'finding' ? (sites.databaseOf(name)?.prefix ?? '') : name));
@@ -44,7 +49,7 @@ export function paintRow(row: HTMLLIElement, { kind, name, listed }: ListEntry, 
   say(first!, typeName);
   first!.dataset['type'] = type;
   say(size!, sizeOf(listed));
-  say(lifetime!, expires === undefined ? 'never' : timeLeft(expires));
+  say(lifetime!, expires === undefined ? 'never' : clock.timeLeft(expires));
 }
 
 function sizeOf(summary: ValueSummary): string {

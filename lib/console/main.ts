@@ -53,7 +53,8 @@ byId('button', 'show-sizes').addEventListener('click', () => void sizes.open(key
 byId('button', 'show-traffic').addEventListener('click', () => void traffic.open());
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
 byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.scope));
-addEventListener('hashchange', followAddress);
+// The event `hashchange` comes later than this one, and a key that loads in between would overwrite the address.
+addEventListener('popstate', followAddress);
 setInterval(() => {
   if (!document.hidden && !access.isRefused) void poll();
 }, STATUS_INTERVAL_MS);

@@ -1,24 +1,25 @@
-/** Tells the time by the node's clock, which decides when keys expire. The browser's clock may be wrong. */
 import { readableDuration } from '../base/readable-units.ts';
 
-/** The browser's clock stands in until a status has told the time. */
-let originMs = Date.now() - performance.now();
+/** Tells the time by the node's clock, which decides when keys expire. The browser's clock may be wrong. */
+export class NodeClock {
+  #aheadMs = 0;
 
-/** @param timeMs the time in a status that has just arrived. */
-export function setNodeTime(timeMs: number): void {
-  originMs = timeMs - performance.now();
-}
+  /** @param timeMs the time in a status that has just arrived. */
+  set(timeMs: number): void {
+    this.#aheadMs = timeMs - Date.now();
+  }
 
-export function nodeTime(): Date {
-  return new Date(originMs + performance.now());
-}
+  now(): Date {
+    return new Date(Date.now() + this.#aheadMs);
+  }
 
-/** Returns the time until a deadline, such as `6d 23h`. */
-export function timeLeft(expires: string): string {
-  const ms = Date.parse(expires) - nodeTime().getTime();
-  return ms < 1_000 ? '0s' : readableDuration(ms);
-}
+  /** Returns the time until a deadline, such as `6d 23h`. */
+  timeLeft(expires: string): string {
+    const ms = Date.parse(expires) - this.now().getTime();
+    return ms < 1_000 ? '0s' : readableDuration(ms);
+  }
 
-export function hasPassed(expires: string): boolean {
-  return new Date(expires) <= nodeTime();
+  hasPassed(expires: string): boolean {
+    return new Date(expires) <= this.now();
+  }
 }

@@ -11,7 +11,6 @@ import type { Access, ShownStatus } from './access.ts';
 import { formatAddress } from './address.ts';
 import { amount, digits, localTime, momentOf, withLocalTimes } from './formats.ts';
 import { memberRows } from './members.ts';
-import { nodeTime } from './node-clock.ts';
 import { byId, code, element, fillTable, keysUnder, say, visible } from './page.ts';
 import type { RedisSites } from './redis-sites.ts';
 import { TaskDialog } from './task-dialog.ts';
@@ -179,7 +178,9 @@ export class UndoView {
   }
 
   #preview(): Promise<void> {
-    const [to = '', until] = [this.#to, this.#until].map(({ value }) => momentOf(value.trim(), nodeTime()));
+    const [to = '', until] = [this.#to, this.#until].map(({ value }) =>
+      momentOf(value.trim(), this.#access.clock.now()),
+    );
     this.#clear();
     return this.#dialog.run(async (signal) => {
       const preview = await this.#send({ to, until: until || undefined }, { isDryRun: true, signal });

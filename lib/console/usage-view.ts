@@ -24,19 +24,19 @@ export class UsageView {
     byId('p', 'disk').hidden = 'token' in status;
     if ('token' in status) return void this.#countOwnKeys(status.positions.visible);
     const { usedBytes, freeBytes } = status.disk;
-    this.#showKeyCount(status.keyCount ?? null, performance.now() - (status.keyCountAgeMs ?? 0));
+    this.#showKeyCount(status.keyCount ?? null, Date.now() - (status.keyCountAgeMs ?? 0));
     say(byId('strong', 'disk-used'), readableBytes(usedBytes));
     say(byId('span', 'disk-free'), freeBytes === null ? '' : `, ${readableBytes(freeBytes)} free`);
   }
 
   /** The count also ages while the node does not answer. */
   showAge(): void {
-    const ageMs = performance.now() - this.#rightMs;
+    const ageMs = Date.now() - this.#rightMs;
     say(byId('span', 'key-age'), ageMs > FRESH_MS_MAX ? ` (${readableDuration(ageMs)} ago)` : '');
   }
 
   async #countOwnKeys(position: string): Promise<void> {
-    const beganMs = performance.now();
+    const beganMs = Date.now();
     if (position === this.#countedPosition) {
       this.#rightMs = beganMs;
       return this.showAge();
@@ -51,7 +51,7 @@ export class UsageView {
       () => null,
     );
     this.#countedPosition = position;
-    this.#countDueMs = beganMs + PAUSE_FACTOR * (performance.now() - beganMs);
+    this.#countDueMs = beganMs + PAUSE_FACTOR * (Date.now() - beganMs);
     this.#showKeyCount(total, beganMs, ' for this token');
   }
 

@@ -10,7 +10,7 @@ import type { Access } from './access.ts';
 import { type PageCopy, copyPages } from './collection-pages.ts';
 import { CollectionView } from './collection-view.ts';
 import { amount, localTime } from './formats.ts';
-import { hasPassed, timeLeft } from './node-clock.ts';
+import type { NodeClock } from './node-clock.ts';
 import { ask, byId, download, say, visible } from './page.ts';
 import { type StoredEntry, readEntry, whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, isMarked, sizeOf } from './stored-value.ts';
@@ -132,8 +132,9 @@ export class ValueEditor {
   /** Shows the deadline of the open key, and the time that is left until then. */
   showDeadline(): void {
     const expires = this.#entry?.expires;
-    say(byId('span', 'deadline'), deadlineOf(expires));
-    this.#ttl.placeholder = expires === undefined ? 'never' : timeLeft(expires);
+    const { clock } = this.#access;
+    say(byId('span', 'deadline'), deadlineOf(expires, clock));
+    this.#ttl.placeholder = expires === undefined ? 'never' : clock.timeLeft(expires);
   }
 
   /** Runs actions one at a time, so that a late response cannot put one key's text under another key. */
@@ -420,7 +421,7 @@ function locked(reason: string): Display {
   return { kind: 'locked', reason };
 }
 
-function deadlineOf(expires: string | undefined): string {
+function deadlineOf(expires: string | undefined, clock: NodeClock): string {
   if (expires === undefined) return 'does not expire';
-  return `${hasPassed(expires) ? 'expired' : 'expires'} ${localTime(expires)}`;
+  return `${clock.hasPassed(expires) ? 'expired' : 'expires'} ${localTime(expires)}`;
 }

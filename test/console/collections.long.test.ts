@@ -417,7 +417,7 @@ describe('a Redis collection in the console', () => {
       await page.locator('#agree').click();
       await sees('has changed since you opened it. Delete it anyway?');
       await button(answer).click();
-      await says(answer === 'Cancel' ? 'Nothing was deleted.' : 'Deleted.');
+      await says(answer === 'Cancel' ? /^Nothing was deleted/ : /^Deleted/);
     }
     await page.unrouteAll();
     expect([await redis.exists('busy'), await button('Undo').count()]).to.deep.equal([0, 0]);

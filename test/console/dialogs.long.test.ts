@@ -384,6 +384,12 @@ describe("the console's dialogs", () => {
     expect(await page.content()).not.to.match(/newer|Watching/);
   });
 
+  it('follow a new address at once, before a key that is loading can overwrite it', async () => {
+    await visit(primary, '#');
+    const script = `location.hash = '#prefix=next/'; document.querySelector('#prefix').value`;
+    expect(await page.evaluate(script)).to.equal('next/');
+  });
+
   it('keep a limited token to its prefixes', async () => {
     await visit(guarded, '#', TOKENS.shop);
     expect(await button('Traffic').isVisible()).to.equal(false);
