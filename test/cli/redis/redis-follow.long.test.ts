@@ -466,12 +466,14 @@ describe('shiplog import redis://… --follow', () => {
   });
 
   describe('refuses at the start', () => {
-    const RULES = ['+@read', '+ping', '+info', '+client|tracking'];
+    const RULES = ['+@read', '+ping', '+info', '+client|tracking', '+subscribe', '&__sentinel__:hello'];
 
     for (const [rule, command] of Object.entries({
       '+client|tracking': 'CLIENT',
       '+info': 'INFO',
       '+ping': 'PING',
+      '+subscribe': 'SUBSCRIBE',
+      '&__sentinel__:hello': 'SUBSCRIBE',
     })) {
       it(`a user without ${rule}`, async () => {
         await call(
@@ -479,6 +481,7 @@ describe('shiplog import redis://… --follow', () => {
           'SETUSER',
           'ann',
           'reset',
+          'resetchannels',
           'on',
           '>pw',
           '~*',
@@ -496,7 +499,6 @@ describe('shiplog import redis://… --follow', () => {
       await following.caughtUp();
       await call('SET', 'a', '1');
       await endExact(following);
-      expect(following.stderr).to.include('allow the user +subscribe &__sentinel__:hello');
     });
 
     it('a replica', async () => {

@@ -36,7 +36,6 @@ export class ChangeFeed implements Disposable {
   readonly #connection: RedisConnection;
   readonly #options: ChangeFeedOptions;
   #counts: ServerCounts | undefined;
-  #isSubscriber = false;
 
   /** @throws RedisError, also if the server can't be followed. */
   static async open(options: ChangeFeedOptions): Promise<ChangeFeed> {
@@ -65,11 +64,6 @@ export class ChangeFeed implements Disposable {
   /** The result of the last `sync`. */
   get counts(): ServerCounts {
     return this.#counts!;
-  }
-
-  /** False if the user may not subscribe. Redis then buffers names without a limit. */
-  get isSubscriber(): boolean {
-    return this.#isSubscriber;
   }
 
   /**
@@ -104,7 +98,7 @@ export class ChangeFeed implements Disposable {
     await this.#require(['HELLO', '3']);
     // Only a subscriber has an output limit by default. If this process stalls, Redis drops its connection, and
     // does not fill its memory with names.
-    this.#isSubscriber = Array.isArray(await this.#connection.tryCall(['SUBSCRIBE', SENTINEL_CHANNEL]));
+    await this.#require(['SUBSCRIBE', SENTINEL_CHANNEL]);
     await this.#require(['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', this.#options.prefix]);
     await this.sync();
     this.#connection.keepAlive(this.#options.clock);
@@ -117,7 +111,7 @@ export class ChangeFeed implements Disposable {
     if (error.exitReason === 'retryLater' || reply.message.startsWith('NOAUTH')) throw error;
     throw new RedisError(
       error.exitReason,
-      `${error.message}. --follow needs Redis 6 or later, with CLIENT TRACKING, INFO and PING`,
+      `${error.message}. --follow needs Redis 6 or later, with CLIENT TRACKING, INFO, PING and SUBSCRIBE ${SENTINEL_CHANNEL}`,
     );
   }
 

@@ -71,7 +71,7 @@ export class FollowSession {
    * @param onConnected runs before the first write, once Redis has accepted all that the session needs.
    * @throws RedisError, or an error of the cluster that no retry mends.
    */
-  async run(onConnected: (redis: RedisConnection, feed: ChangeFeed) => Promise<void>): Promise<FollowEnd> {
+  async run(onConnected: (redis: RedisConnection) => Promise<void>): Promise<FollowEnd> {
     const { address, tls, mapping, selection, primary, target, collections, clock } = this.#options;
     using feed = await ChangeFeed.open({
       address,
@@ -86,7 +86,7 @@ export class FollowSession {
     redis.keepAlive(clock);
     const checkPrimary = async (): Promise<void> => primary.check((await redis.call(['INFO'])) as string);
     const reader = await KeyReader.open(redis, { mapping, collections, clock, onNotice: () => {} });
-    await onConnected(redis, feed);
+    await onConnected(redis);
     this.#feed = feed;
     this.#sides = { redis, reader, mapping, target, streams: new KnownStreams(redis, clock), clock };
     const copier = (this.#copier = new KeyCopier({

@@ -5,10 +5,8 @@ import { shownKey } from '../key-notice.ts';
 import { nameOf } from '../redis-address.ts';
 import { type RedisConnection, RedisError } from '../redis-connection.ts';
 import { noteOtherDatabases, noteSettings } from '../server-notices.ts';
-import type { ChangeFeed } from './change-feed.ts';
 import { type FollowOptions, type FollowProgress, FollowSession } from './follow-session.ts';
 import type { Outages } from './outages.ts';
-import { SENTINEL_CHANNEL } from './site-primary.ts';
 import type { FollowEnd } from './verdict.ts';
 
 export interface FollowerOptions extends FollowOptions {
@@ -37,11 +35,11 @@ export class Follower {
     const attempt = async (): Promise<FollowEnd> => {
       const session = new FollowSession(this.#options);
       try {
-        return await session.run(async (redis, feed) => {
+        return await session.run(async (redis) => {
           if (this.#hasBegun) {
             primary.checkReconnection();
             onComparing('the connection to Redis is back');
-          } else await this.#begin(redis, feed);
+          } else await this.#begin(redis);
           this.#session = session;
         });
       } finally {
@@ -51,14 +49,8 @@ export class Follower {
     return outages.retrying(attempt, isTransient);
   }
 
-  async #begin(redis: RedisConnection, feed: ChangeFeed): Promise<void> {
-    const { address, target, outages, notices, mayReplace } = this.#options;
-    if (!feed.isSubscriber) {
-      notices.add(
-        "SUBSCRIBE is refused, so Redis can run out of memory if this command stalls, and Sentinel's failovers are noticed late",
-        `allow the user +subscribe &${SENTINEL_CHANNEL}`,
-      );
-    }
+  async #begin(redis: RedisConnection): Promise<void> {
+    const { address, target, outages, mayReplace } = this.#options;
     noteOtherDatabases([await redis.tryCall(['INFO', 'keyspace'])], this.#options);
     await noteSettings(redis, address, this.#options);
     await target.begin();
