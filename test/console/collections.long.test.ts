@@ -430,12 +430,13 @@ describe('a Redis collection in the console', () => {
     await page.setViewportSize({ width: 360, height: 640 });
     await page.evaluate(`location.hash = '#prefix=${PREFIX}phone:'`);
     await sees('Choose a key');
+    await page.evaluate('scrollTo(0, 0)');
     await page.getByRole('link', { name: 'phone:member-0-' }).click();
-    await eventually(() =>
-      page.evaluate<boolean>(
-        `document.querySelector('#collection:not([hidden]) tbody')?.getBoundingClientRect().bottom < innerHeight`,
-      ),
-    );
+    await button('Open member a').waitFor();
+    await eventually(async () => {
+      const { y, height } = (await button('Open member a').boundingBox())!;
+      return y > 0 && y + height < 640;
+    });
     await page.setViewportSize(viewport);
   });
 

@@ -61,6 +61,13 @@ describe('the last changes that an undo without effect names', () => {
     expect(changes.earlierChanges?.count).to.equal(0);
   });
 
+  it('keep the deletes of a flush together, although sets come between them', async () => {
+    await cluster.write(put('k1', 'v'), put('k2', 'v'));
+    await cluster.write(del('k1'), put('k3', 'v'), del('k2'));
+    const { changes } = await cluster.undo({ to: cluster.now });
+    expect(rowsOf(changes)).to.deep.equal(['delete k1 2', 'set k1 3']);
+  });
+
   it('tell an undo from the writes around it', async () => {
     await cluster.write(put('k1', 'v'), put('k2', 'v'));
     const to = cluster.now;
