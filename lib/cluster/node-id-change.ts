@@ -6,7 +6,7 @@ import { randomId } from '../env/random.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import type { CurrentGeneration } from './current-generation.ts';
-import type { VoteBook } from './promotion/vote-book.ts';
+import type { VoteBook } from './votes/vote-book.ts';
 import type { FullDiskPolicy } from './full-disk-policy.ts';
 import type { UpstreamLink } from './replication/upstream-link.ts';
 

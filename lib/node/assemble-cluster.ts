@@ -1,9 +1,8 @@
 /**
  * Creates and connects the components that make a node a member of a cluster.
  *
- * The components are created in order, and each constructor receives only components that already exist. To
- * call a component that is created later, a component uses a callback. No callback runs until all components
- * exist.
+ * Each step builds on the components of the earlier ones. To call a component that is created later, a component
+ * uses a callback. No callback runs until all components exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
 import { acknowledgementRules } from '../cluster/acknowledgement-rules.ts';
@@ -11,14 +10,14 @@ import { AutoFailover } from '../cluster/auto-failover/auto-failover.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import { ControlLoop } from '../cluster/control/control-loop.ts';
 import { DeferredSaves } from '../cluster/deferred-saves.ts';
-import { EpochChanges } from '../cluster/promotion/epoch-changes.ts';
+import { EpochChanges } from '../cluster/epochs/epoch-changes.ts';
 import { PromotionCoordinator } from '../cluster/promotion/promotion-coordinator.ts';
 import { manualFailover } from '../cluster/promotion/manual-failover.ts';
 import type { FailoverPolicy } from '../cluster/failover-policy.ts';
-import { Fencing } from '../cluster/promotion/fencing.ts';
-import { Following } from '../cluster/promotion/following.ts';
-import { NodeFacts } from '../cluster/promotion/node-facts.ts';
-import type { VoteBook } from '../cluster/promotion/vote-book.ts';
+import { Fencing } from '../cluster/following/fencing.ts';
+import { Following } from '../cluster/following/following.ts';
+import { NodeFacts } from '../cluster/peers/node-facts.ts';
+import type { VoteBook } from '../cluster/votes/vote-book.ts';
 import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
@@ -61,257 +60,194 @@ export interface AssemblyOptions {
   readonly extendWritePath: GenerationSlotOptions['extendWritePath'];
 }
 
-/**
- * The components that make a node a member of a cluster. Only the class `Node` holds all of them; other code
- * is given the components that it needs.
- */
-export interface ClusterComponents {
-  readonly control: ControlLoop;
+/** The node's role, its data and its link to the upstream. Each later component picks the parts that it needs. */
+interface NodeState extends Pick<AssemblyOptions, 'node' | 'directory' | 'members' | 'book'> {
   readonly role: Role;
   readonly fullDisk: FullDiskPolicy;
+  readonly time: ClusterTime;
   readonly acknowledgements: Acknowledgements;
   readonly generation: GenerationSlot;
   readonly earlyMark: EarlyMark;
   readonly upstream: UpstreamLink;
   readonly upstreamAddress: UpstreamAddress;
   readonly step: LeasedReads;
-  readonly readGate: ReadGate;
-  readonly replacement: DataReplacement;
-  readonly time: ClusterTime;
-  readonly salvage: SalvageKeeper;
-  readonly idChange: NodeIdChange;
-  readonly facts: NodeFacts;
+  readonly keepsStep: () => boolean;
+}
+
+/** The components that carry out a change of role. */
+interface RoleChanges extends NodeState {
   readonly fencing: Fencing;
+  readonly idChange: NodeIdChange;
+  readonly salvage: SalvageKeeper;
+  readonly replacement: DataReplacement;
+  readonly facts: NodeFacts;
   readonly following: Following;
   readonly epochs: EpochChanges;
+}
+
+/** The components that react to the other nodes. */
+interface Coordination extends RoleChanges {
   readonly coordinator: PromotionCoordinator;
-  readonly policy: FailoverPolicy;
+  readonly upstreamEvents: UpstreamEvents;
   /** Removes a node from the member list and from the primary's followers. */
   readonly dropMember: (nodeId: string) => Promise<void>;
 }
 
+/** Only the class `Node` holds all components. Other code is given those that it needs. */
+export interface ClusterComponents extends Coordination {
+  readonly policy: FailoverPolicy;
+  readonly control: ControlLoop;
+  readonly readGate: ReadGate;
+}
+
+type Later = () => ClusterComponents;
+
 export function assembleCluster(options: AssemblyOptions): ClusterComponents {
-  const { node, directory, members, book, failoverFile, live, freeBytes } = options;
-  const { logger, arbiter } = node;
+  const later: Later = () => components;
+  const state = assembleState(options, later);
+  const roleChanges = addRoleChanges(state, options, later);
+  const coordination = addCoordination(roleChanges, later);
+  const policy = failoverPolicyOf(coordination, options);
+  const control = controlLoopOf(coordination, policy, options);
+  const components = { ...coordination, policy, control, readGate: new ReadGate(coordination) };
+  return components;
+}
+
+function assembleState(options: AssemblyOptions, later: Later): NodeState {
+  const { node, directory, members, book, failoverFile, live } = options;
   const { clock } = node.environment;
+  const role = roleOf(options, later);
+  const fullDisk = new FullDiskPolicy(node, role);
+  const { clockAheadMs, clockCorrections: corrections } = directory.identity;
+  const time = new ClusterTime({ clock, leads: () => commitsWrites(role.state), clockAheadMs, corrections });
   const keepsStep = (): boolean => isStepConfigured(live());
+  const base = { node, directory, members, book, role, fullDisk, time, keepsStep };
+
+  const policy = (): FailoverPolicy => later().policy;
   const minAppliedChanges = new Broadcast();
+  const longLeases = failoverFile && new LongLeases(clock, failoverFile, node.failoverAfterMs);
+  const upstreamAddress = new UpstreamAddress({ ...base, follow: node.follow });
+  const upstream = new UpstreamLink({
+    ...base,
+    nodeId: () => directory.identity.nodeId,
+    longLeases,
+    followsPrimary: () => directory.identity.followsPrimary,
+    listener: () => later().upstreamEvents,
+    onMinAppliedLsn: () => minAppliedChanges.fire(),
+    onFailed: (error) => role.fail(error),
+  });
+  const acknowledgements = new Acknowledgements(
+    acknowledgementRules({
+      ...base,
+      downstream: () => generation.downstream,
+      ackBoundKeeper: () => generation.current?.ackBoundKeeper,
+      policy,
+    }),
+  );
+  const earlyMark = new EarlyMark({ ...base, epochId: () => generation.engine?.history.current?.id });
+  const generation: GenerationSlot = new GenerationSlot({
+    ...base,
+    live,
+    acknowledgements,
+    freeBytes: options.freeBytes,
+    earlyMark,
+    lastHeartbeat: () => upstream.lastHeartbeat,
+    downstream: {
+      members,
+      askMembers: () => later().coordinator.askBriefly(),
+      onConfirmed: () => minAppliedChanges.fire(),
+      fence: () => policy().holders,
+      longLeases,
+      earlyMark,
+      mayStreamEarly: (nodeId) => policy().mayStreamEarly(nodeId),
+    },
+    policy,
+    extendWritePath: options.extendWritePath,
+  });
+  role.changes.listen(() => generation.current?.archiving?.noteRole(role.state));
+  const step = new LeasedReads({ ...base, generation, upstream, minAppliedChanges });
+  return { ...base, acknowledgements, generation, earlyMark, upstream, upstreamAddress, step };
+}
 
-  // ——— the role ———
-
-  const role: Role = new Role(logger, {
+function roleOf({ node, directory, members, book, failoverFile }: AssemblyOptions, later: Later): Role {
+  const role = new Role(node.logger, {
     'start-receiver': () => {
+      const { generation, upstream, upstreamAddress } = later();
       if (generation.engine !== undefined) upstream.start(upstreamAddress.url!, generation.engine);
     },
     // Stop receiving the log, but do not wait for the stream to close. The stream can still be open here only
     // when the node is being fenced (taken out of service), and fencing must not be delayed. Every other role
     // change closes the stream beforehand.
-    'stop-receiver': () => void upstream.stop(),
-    'drop-followers': () => generation.dropFollowers('this node is not the primary any more'),
-    bootstrap: () => replacement.begin(),
+    'stop-receiver': () => void later().upstream.stop(),
+    'drop-followers': () => later().generation.dropFollowers('this node is not the primary any more'),
+    bootstrap: () => later().replacement.begin(),
   });
   for (const file of [directory, members, book, failoverFile]) {
     if (file !== undefined) file.onDiskFailed = (error) => role.fail(error);
   }
-  const fullDisk = new FullDiskPolicy(node, role);
-  const time = new ClusterTime({
-    clock,
-    leads: () => commitsWrites(role.state),
-    clockAheadMs: directory.identity.clockAheadMs,
-    corrections: directory.identity.clockCorrections,
-  });
+  return role;
+}
 
-  // ——— the upstream and the generation ———
-
-  const upstreamAddress = new UpstreamAddress({ follow: node.follow, directory, fullDisk });
-  const longLeases = failoverFile && new LongLeases(clock, failoverFile, node.failoverAfterMs);
-  const upstream: UpstreamLink = new UpstreamLink({
-    node,
-    nodeId: () => directory.identity.nodeId,
-    members,
-    longLeases,
-    followsPrimary: () => directory.identity.followsPrimary,
-    listener: () => upstreamEvents,
-    onMinAppliedLsn: () => minAppliedChanges.fire(),
-    onFailed: (error) => role.fail(error),
-  });
-  const acknowledgements: Acknowledgements = new Acknowledgements(
-    acknowledgementRules({
-      node,
-      directory,
-      members,
-      downstream: () => generation.downstream,
-      ackBoundKeeper: () => generation.current?.ackBoundKeeper,
-      policy: () => policy,
-    }),
-  );
-  const earlyMark: EarlyMark = new EarlyMark({
-    directory,
-    fullDisk,
-    epochId: () => generation.engine?.history.current?.id,
-  });
-  const generation: GenerationSlot = new GenerationSlot({
-    node,
-    live,
-    directory,
-    time,
-    role,
-    fullDisk,
-    acknowledgements,
-    keepsStep,
-    freeBytes,
-    earlyMark,
-    lastHeartbeat: () => upstream.lastHeartbeat,
-    downstream: {
-      members,
-      askMembers: () => coordinator.askBriefly(),
-      onConfirmed: () => minAppliedChanges.fire(),
-      fence: () => policy.holders,
-      longLeases,
-      earlyMark,
-      mayStreamEarly: (nodeId) => policy.mayStreamEarly(nodeId),
-    },
-    policy: () => policy,
-    extendWritePath: options.extendWritePath,
-  });
-  role.changes.listen(() => generation.current?.archiving?.noteRole(role.state));
-
-  // ——— changes of role ———
-
-  const fencing = new Fencing({ logger, directory, role, generation, upstream, upstreamAddress, fullDisk });
-  const idChange = new NodeIdChange({ node, directory, book, generation, upstream, fullDisk });
-  const salvage = new SalvageKeeper({ node, directory });
-  const replacement: DataReplacement = new DataReplacement({
-    salvage,
-    node,
-    directory,
-    book,
-    role,
-    generation,
-    upstream,
-    upstreamAddress,
-    fencing,
-    fullDisk,
-  });
-  const facts: NodeFacts = new NodeFacts({
-    node,
-    directory,
-    members,
-    book,
-    time,
-    role,
-    generation,
-    upstream,
-    upstreamAddress,
+function addRoleChanges(state: NodeState, { live }: AssemblyOptions, later: Later): RoleChanges {
+  const fencing = new Fencing({ ...state, logger: state.node.logger });
+  const idChange = new NodeIdChange(state);
+  const salvage = new SalvageKeeper(state);
+  const replacement = new DataReplacement({ ...state, salvage, fencing });
+  const facts = new NodeFacts({
+    ...state,
     replacement,
     defaultAck: () => strongerAck(live().ackDefault, live().ackMinimum),
-    failoverReport: () => policy.report(),
-    isArchiveContested: () => generation.current?.archiving?.isContested === true,
+    failoverReport: () => later().policy.report(),
+    isArchiveContested: () => state.generation.current?.archiving?.isContested === true,
   });
-  const following = new Following({
-    node,
-    directory,
-    members,
-    book,
-    role,
-    generation,
-    upstream,
-    upstreamAddress,
-    facts,
-    fencing,
-    idChange,
-    replacement,
-  });
-  const epochs = new EpochChanges({
-    node,
-    directory,
-    members,
-    book,
-    time,
-    role,
-    generation,
-    acknowledgements,
-    upstream,
-    upstreamAddress,
-    fencing,
-    fullDisk,
-    keepsStep,
-  });
+  const parts = { ...state, fencing, idChange, salvage, replacement, facts };
+  return { ...parts, following: new Following(parts), epochs: new EpochChanges(parts) };
+}
 
-  // ——— promotions ———
-
-  const deferredSaves = new DeferredSaves({ directory, members, role, upstream });
+function addCoordination(parts: RoleChanges, later: Later): Coordination {
+  const { node, members, generation, time } = parts;
   const dropMember = async (nodeId: string): Promise<void> => {
     await members.remove(nodeId);
     generation.downstream?.followers.forget(nodeId);
   };
-  const coordinator: PromotionCoordinator = new PromotionCoordinator({
+  const coordinator = new PromotionCoordinator({
+    ...parts,
     environment: node.environment,
-    logger,
-    members,
-    book,
-    facts,
-    fencing,
-    following,
-    epochs,
-    replacement,
+    logger: node.logger,
     dropMember,
-    earlyMark,
-    policy: () => policy,
+    policy: () => later().policy,
     onPeerTime: (timeMs, roundTripMs) => time.notePeer(timeMs, roundTripMs),
   });
-  const upstreamEvents: UpstreamEvents = new UpstreamEvents({
-    node,
-    directory,
-    members,
-    book,
-    time,
-    role,
-    generation,
-    upstream,
-    upstreamAddress,
-    fencing,
-    idChange,
-    fullDisk,
+  const upstreamEvents = new UpstreamEvents({
+    ...parts,
     coordinator,
     onHeartbeat: (heartbeat) => generation.current?.archiving?.noteHeartbeat(heartbeat),
   });
+  return { ...parts, coordinator, upstreamEvents, dropMember };
+}
 
-  // ——— reads ———
+function failoverPolicyOf(
+  parts: Coordination,
+  { failoverFile, writeProbe }: AssemblyOptions,
+): FailoverPolicy {
+  const { node, generation } = parts;
+  if (node.arbiter === undefined) return manualFailover(parts);
+  return new AutoFailover({
+    ...parts,
+    arbiter: node.arbiter,
+    file: failoverFile!,
+    writeProbe,
+    hasArchive: node.archive !== undefined,
+    isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
+  });
+}
 
-  const readGate = new ReadGate({ directory, role, generation, upstreamAddress, replacement });
-  const step = new LeasedReads({ node, role, generation, upstream, keepsStep, minAppliedChanges });
-
-  // ——— the failover policy ———
-
-  const policy: FailoverPolicy =
-    arbiter === undefined
-      ? manualFailover({ role, facts, fencing, earlyMark, upstream })
-      : new AutoFailover({
-          arbiter,
-          file: failoverFile!,
-          node,
-          directory,
-          members,
-          role,
-          generation,
-          upstream,
-          step,
-          facts,
-          fencing,
-          following,
-          epochs,
-          coordinator,
-          dropMember,
-          earlyMark,
-          writeProbe: options.writeProbe,
-          hasArchive: node.archive !== undefined,
-          isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
-        });
-
-  const control = new ControlLoop({
-    clock,
-    logger,
+function controlLoopOf(parts: Coordination, policy: FailoverPolicy, options: AssemblyOptions): ControlLoop {
+  const { node, role, coordinator, generation } = parts;
+  const deferredSaves = new DeferredSaves(parts);
+  return new ControlLoop({
+    clock: node.environment.clock,
+    logger: node.logger,
     role,
     coordinator,
     policy,
@@ -321,28 +257,4 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
       options.sampleChecks();
     },
   });
-
-  return {
-    control,
-    earlyMark,
-    role,
-    fullDisk,
-    acknowledgements,
-    generation,
-    upstream,
-    upstreamAddress,
-    step,
-    readGate,
-    replacement,
-    time,
-    salvage,
-    idChange,
-    facts,
-    fencing,
-    following,
-    epochs,
-    coordinator,
-    policy,
-    dropMember,
-  };
 }

@@ -14,7 +14,7 @@ import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { lookForRivals } from '../cluster/promotion/primary-start.ts';
-import { VoteBook } from '../cluster/promotion/vote-book.ts';
+import { VoteBook } from '../cluster/votes/vote-book.ts';
 import { MemberList } from '../cluster/membership/member-list.ts';
 import { FailoverFile } from '../cluster/record/failover-file.ts';
 import { type RoleEvent, type RoleState, isEnding } from '../cluster/role-machine.ts';

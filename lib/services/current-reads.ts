@@ -10,7 +10,7 @@ import { Broadcast } from '../base/async/broadcast.ts';
 import { type ShiplogError, expectedError, isShiplogError } from '../base/errors.ts';
 import { COMMANDS } from '../base/installation.ts';
 import { validated } from '../base/schema.ts';
-import { PeerCalls } from '../cluster/promotion/peer-calls.ts';
+import { PeerCalls } from '../cluster/peers/peer-calls.ts';
 import type { LeasedReadsApi } from '../cluster/read-leases/leased-reads-api.ts';
 import { isEnding } from '../cluster/role-machine.ts';
 import type { Transport } from '../env/network/transport.ts';

@@ -8,7 +8,7 @@ import * as v from 'valibot';
 import { ShiplogError, expectedError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { validated } from '../base/schema.ts';
-import { PeerCalls, peerAnswer, readPeerCall } from '../cluster/promotion/peer-calls.ts';
+import { PeerCalls, peerAnswer, readPeerCall } from '../cluster/peers/peer-calls.ts';
 import type { LeasedReadsApi } from '../cluster/read-leases/leased-reads-api.ts';
 import {
   type Transport,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { spy, stub } from 'sinon';
-import { EpochChanges } from '../../lib/cluster/promotion/epoch-changes.ts';
+import { EpochChanges } from '../../lib/cluster/epochs/epoch-changes.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { randomId } from '../../lib/env/random.ts';
 import { promote } from '../cluster/promotion/three-nodes.ts';

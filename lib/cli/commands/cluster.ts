@@ -10,7 +10,7 @@ import { NO_FAILOVER, NO_WRITES_YET } from '../../protocol/failover-document.ts'
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
-import { VoteBook } from '../../cluster/promotion/vote-book.ts';
+import { VoteBook } from '../../cluster/votes/vote-book.ts';
 import type { Environment } from '../../env/environment.ts';
 import { TransportError } from '../../env/network/transport.ts';
 import { printable } from '../../env/observe/printable.ts';

@@ -3,7 +3,7 @@ import { DAMAGE_REMEDY } from '../../storage/damage-remedy.ts';
 import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { describeDamage } from '../../protocol/damage-search.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import { VoteBook } from '../../cluster/promotion/vote-book.ts';
+import { VoteBook } from '../../cluster/votes/vote-book.ts';
 import { hasOriginalFiles, readCurrent, readDataDirectory } from '../../storage/directory/data-directory.ts';
 import { RewindDirectory } from '../../storage/directory/rewind-directory.ts';
 import { markOfTableFile } from '../../storage/sqlite/closed-table.ts';

@@ -2,7 +2,7 @@
  * Checks a planned swap of the leader record against the rules, independently of the code that has planned
  * it.
  */
-import type { Swap } from '../promotion/claim-plan.ts';
+import type { Swap } from '../epochs/claim-plan.ts';
 import type { Reading } from '../record/reading.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import type { HolderFacts } from './holder-plan.ts';

@@ -3,7 +3,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { type FailoverStatus, NO_FAILOVER } from '../../protocol/failover-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
-import type { NodeFacts } from '../promotion/node-facts.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { HEALTH_FAULTS, type HealthFault } from '../record/fitness.ts';

@@ -5,8 +5,8 @@
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { isWithinReach } from '../../protocol/epoch-history.ts';
-import type { NodeFacts } from '../promotion/node-facts.ts';
-import type { PeerState } from '../promotion/peer-state.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import type { FailoverReport } from '../record/failover-report.ts';

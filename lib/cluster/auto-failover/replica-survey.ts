@@ -1,6 +1,6 @@
 /** Gathers what the primary knows about its replicas, for `holder-plan` and for the status. */
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { NodeFacts } from '../promotion/node-facts.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { AwaitedHolders } from './awaited-holders.ts';
 import type { ReplicaFacts } from './holder-plan.ts';

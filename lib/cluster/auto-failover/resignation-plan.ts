@@ -1,5 +1,5 @@
 /** Chooses the successor of a primary that resigns. This module is pure. */
-import type { PeerState } from '../promotion/peer-state.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { isClearlyFit } from '../record/fitness.ts';
 import { isResuming } from '../role-machine.ts';

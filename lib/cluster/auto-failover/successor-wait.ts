@@ -8,7 +8,7 @@ import { TICK_MS } from '../../env/time/ticks.ts';
 import { namesOf } from '../membership/member-list.ts';
 import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
-import type { NodeFacts } from '../promotion/node-facts.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
 import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
 import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';

@@ -4,10 +4,10 @@
  * The checks that end in `barred` keep writes from being lost. Those that end in `wait` only avoid needless
  * failovers and choose the best successor, because any holder has every acknowledged write.
  */
-import { planClaim, type Swap } from '../promotion/claim-plan.ts';
-import { isPrimary } from '../promotion/find-clone.ts';
-import { judgePeer } from '../promotion/judge-peer.ts';
-import type { PeerState } from '../promotion/peer-state.ts';
+import { planClaim, type Swap } from '../epochs/claim-plan.ts';
+import { isPrimary } from '../peers/find-clone.ts';
+import { judgePeer } from '../peers/judge-peer.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 import type { LeaderRecord } from '../record/leader-record.ts';
 import { type Pause, forbidsTakeover } from '../record/pause.ts';
 import { type Reading, describeReading } from '../record/reading.ts';

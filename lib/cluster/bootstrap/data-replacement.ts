@@ -14,11 +14,11 @@ import type { Current, DataDirectory } from '../../storage/directory/data-direct
 import type { Engine } from '../../storage/engine.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { Fencing } from '../promotion/fencing.ts';
-import { fulfilVotes } from '../promotion/fulfil-votes.ts';
-import type { PeerState } from '../promotion/peer-state.ts';
-import type { ReplacementApi } from '../promotion/replacement-api.ts';
-import type { VoteBook } from '../promotion/vote-book.ts';
+import type { Fencing } from '../following/fencing.ts';
+import { fulfilVotes } from '../votes/fulfil-votes.ts';
+import type { PeerState } from '../peers/peer-state.ts';
+import type { ReplacementApi } from '../peers/replacement-api.ts';
+import type { VoteBook } from '../votes/vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { UpstreamAddress } from '../replication/upstream-address.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';

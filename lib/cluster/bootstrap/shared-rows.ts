@@ -12,7 +12,7 @@ import type { LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
 import { isBase64, valueDocumentOf, valueInDocument } from '../../protocol/value.ts';
 import type { Engine } from '../../storage/engine.ts';
-import { type PeerCalls, peerAnswer, readPeerCall } from '../promotion/peer-calls.ts';
+import { type PeerCalls, peerAnswer, readPeerCall } from '../peers/peer-calls.ts';
 
 export const ROWS_PATH = '/peer/rows';
 

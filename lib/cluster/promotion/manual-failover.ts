@@ -6,11 +6,11 @@ import { namesOf } from '../membership/member-list.ts';
 import type { EarlyMark } from '../replication/early-mark.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import type { Role } from '../role.ts';
-import { membersInDoubt } from './early-group-holder.ts';
-import type { Fencing } from './fencing.ts';
-import { judgePeer } from './judge-peer.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { PeerState } from './peer-state.ts';
+import { membersInDoubt } from '../peers/early-group-holder.ts';
+import type { Fencing } from '../following/fencing.ts';
+import { judgePeer } from '../peers/judge-peer.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 
 export interface ManualFailoverDependencies {
   readonly role: Pick<Role, 'apply'>;

@@ -13,15 +13,15 @@ import { randomId } from '../../env/random.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverPolicy } from '../failover-policy.ts';
-import type { FenceKind, Fencing } from './fencing.ts';
-import { type FollowingPlan, choosePrimary, planFollowing } from './following-plan.ts';
-import type { Following } from './following.ts';
-import { judgePeer } from './judge-peer.ts';
-import type { NodeFacts } from './node-facts.ts';
-import { type PeerState, hasLostEpoch } from './peer-state.ts';
-import type { Candidacy, SuccessionOutcome } from './succession.ts';
-import type { Vote, VoteBook } from './vote-book.ts';
-import type { ReplacementApi } from './replacement-api.ts';
+import type { FenceKind, Fencing } from '../following/fencing.ts';
+import { type FollowingPlan, choosePrimary, planFollowing } from '../following/following-plan.ts';
+import type { Following } from '../following/following.ts';
+import { judgePeer } from '../peers/judge-peer.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import { type PeerState, hasLostEpoch } from '../peers/peer-state.ts';
+import type { Candidacy, SuccessionOutcome } from '../epochs/succession.ts';
+import type { Vote, VoteBook } from '../votes/vote-book.ts';
+import type { ReplacementApi } from '../peers/replacement-api.ts';
 
 export interface PrimarySearchDependencies {
   readonly environment: Environment;

@@ -1,11 +1,11 @@
 /** Checks whether a node that was the primary when it last ran has been replaced or cloned since. */
 import type { LogOnce } from '../../env/observe/log-once.ts';
 import type { PromotionCoordinator } from './promotion-coordinator.ts';
-import { findClone } from './find-clone.ts';
-import type { Following } from './following.ts';
-import { judgePeer } from './judge-peer.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { PeerState } from './peer-state.ts';
+import { findClone } from '../peers/find-clone.ts';
+import type { Following } from '../following/following.ts';
+import { judgePeer } from '../peers/judge-peer.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 
 export interface PrimaryStartDependencies {
   readonly facts: NodeFacts;

@@ -11,12 +11,12 @@ import { COMMANDS } from '../../base/installation.ts';
 import { commandLine, commandLineWithKey } from '../../env/observe/command-line.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
-import { type ClaimFacts, planClaim } from './claim-plan.ts';
+import { type ClaimFacts, planClaim } from '../epochs/claim-plan.ts';
 import type { Member } from '../membership/member-list.ts';
-import { isPrimary } from './find-clone.ts';
-import { judgePeer } from './judge-peer.ts';
-import { type PeerState, rolledBackTargets } from './peer-state.ts';
-import type { Vote } from './vote-book.ts';
+import { isPrimary } from '../peers/find-clone.ts';
+import { judgePeer } from '../peers/judge-peer.ts';
+import { type PeerState, rolledBackTargets } from '../peers/peer-state.ts';
+import type { Vote } from '../votes/vote-book.ts';
 import type {
   PlannedMember,
   PromotionKind,

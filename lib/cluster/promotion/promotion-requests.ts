@@ -13,15 +13,15 @@ import { ID, validated } from '../../base/schema.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { isWithinReach } from '../../protocol/epoch-history.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { ChangeLock } from './change-lock.ts';
-import type { EpochChanges } from './epoch-changes.ts';
-import { highestEpochNumber } from './epoch-numbers.ts';
-import type { Following } from './following.ts';
-import type { NodeFacts } from './node-facts.ts';
-import { peerAnswer, readPeerCall } from './peer-calls.ts';
-import { type PeerState, encodePeerState, parsePeerState, parseVote } from './peer-state.ts';
+import type { ChangeLock } from '../epochs/change-lock.ts';
+import type { EpochChanges } from '../epochs/epoch-changes.ts';
+import { highestEpochNumber } from '../epochs/epoch-numbers.ts';
+import type { Following } from '../following/following.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import { peerAnswer, readPeerCall } from '../peers/peer-calls.ts';
+import { type PeerState, encodePeerState, parsePeerState, parseVote } from '../peers/peer-state.ts';
 import { SWITCHOVER_BEHIND_MAX } from './promotion-plan.ts';
-import { EPOCH_REF, type Vote, type VoteBook } from './vote-book.ts';
+import { EPOCH_REF, type Vote, type VoteBook } from '../votes/vote-book.ts';
 
 /** The most votes that a node keeps open. */
 const VOTES_MAX = 64;

@@ -34,15 +34,15 @@ import type {
 } from '../../protocol/promotion-document.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { Role } from '../role.ts';
-import type { RoleChange } from './change-lock.ts';
-import type { EpochChanges } from './epoch-changes.ts';
-import type { EpochClaims } from './epoch-claims.ts';
-import { epochNumbersOf, nextEpochNumber } from './epoch-numbers.ts';
+import type { RoleChange } from '../epochs/change-lock.ts';
+import type { EpochChanges } from '../epochs/epoch-changes.ts';
+import type { EpochClaims } from '../epochs/epoch-claims.ts';
+import { epochNumbersOf, nextEpochNumber } from '../epochs/epoch-numbers.ts';
 import type { PromotionCoordinator } from './promotion-coordinator.ts';
-import type { Following } from './following.ts';
-import { judgePeer } from './judge-peer.ts';
-import type { NodeFacts } from './node-facts.ts';
-import { type PeerState, rolledBackTargets, parsePeerState } from './peer-state.ts';
+import type { Following } from '../following/following.ts';
+import { judgePeer } from '../peers/judge-peer.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import { type PeerState, rolledBackTargets, parsePeerState } from '../peers/peer-state.ts';
 import {
   type JudgedPromotion,
   type PromotionFacts,
@@ -50,8 +50,8 @@ import {
   judgePromotion,
   positionOf,
 } from './promotion-plan.ts';
-import type { Candidacy } from './succession.ts';
-import type { Vote } from './vote-book.ts';
+import type { Candidacy } from '../epochs/succession.ts';
+import type { Vote } from '../votes/vote-book.ts';
 
 /** A switchover is cancelled if the epoch-end record takes longer to arrive. Writes are paused meanwhile. */
 const CATCH_UP_TIMEOUT_MS = 10_000;

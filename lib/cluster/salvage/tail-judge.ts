@@ -10,8 +10,8 @@ import type { TransportRequest, TransportResponse } from '../../env/network/tran
 import { checkOperations, operationCount } from '../../protocol/operation-codec.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
-import { PeerCalls, peerAnswer, readPeerCall } from '../promotion/peer-calls.ts';
-import type { PeerState } from '../promotion/peer-state.ts';
+import { PeerCalls, peerAnswer, readPeerCall } from '../peers/peer-calls.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 import { type LogTail, readTail } from './log-tail.ts';
 
 export const EPOCH_PATH = '/peer/epoch';

@@ -25,7 +25,7 @@ import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { CurrentGeneration } from '../../cluster/current-generation.ts';
 import type { PromotionCoordinator } from '../../cluster/promotion/promotion-coordinator.ts';
-import type { PeerState } from '../../cluster/promotion/peer-state.ts';
+import type { PeerState } from '../../cluster/peers/peer-state.ts';
 import type { MemberList } from '../../cluster/membership/member-list.ts';
 import type { NodeIdChange } from '../../cluster/node-id-change.ts';
 import type { UpstreamAddress } from '../../cluster/replication/upstream-address.ts';

@@ -6,9 +6,9 @@
  */
 import { messageOf } from '../../base/errors.ts';
 import { challengeCluster } from './signs-of-life.ts';
-import { isPrimary } from '../../cluster/promotion/find-clone.ts';
-import type { PeerQuestions } from '../../cluster/promotion/peer-questions.ts';
-import type { PeerState } from '../../cluster/promotion/peer-state.ts';
+import { isPrimary } from '../../cluster/peers/find-clone.ts';
+import type { PeerQuestions } from '../../cluster/peers/peer-questions.ts';
+import type { PeerState } from '../../cluster/peers/peer-state.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../../cluster/record/call-arbiter.ts';
 import { type LeaderRecord, parseLeaderRecord } from '../../cluster/record/leader-record.ts';
 import type { NodeOptions } from '../node-options.ts';

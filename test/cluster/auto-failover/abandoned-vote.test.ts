@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { PeerCalls } from '../../../lib/cluster/promotion/peer-calls.ts';
+import { PeerCalls } from '../../../lib/cluster/peers/peer-calls.ts';
 import { clientTransport } from '../../support/memory-cluster.ts';
 import { promote } from '../promotion/three-nodes.ts';
 import { ArbitratedCluster } from './arbitrated-cluster.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { VoteBook } from '../../../lib/cluster/promotion/vote-book.ts';
+import { VoteBook } from '../../../lib/cluster/votes/vote-book.ts';
 import { LEASE_MS } from '../../../lib/cluster/read-leases/step-lease.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { promote, promotionEvents, stateOf } from '../promotion/three-nodes.ts';

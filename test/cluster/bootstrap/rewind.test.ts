@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { spy, stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import { PeerCalls, peerAnswer } from '../../../lib/cluster/promotion/peer-calls.ts';
+import { PeerCalls, peerAnswer } from '../../../lib/cluster/peers/peer-calls.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { type TransportHandler, readBody } from '../../../lib/env/network/transport.ts';
 import { readSalvage } from '../../faults/scenarios/journal.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 
 import { sleep } from '../../../lib/env/time/clock.ts';
-import { PeerCalls } from '../../../lib/cluster/promotion/peer-calls.ts';
+import { PeerCalls } from '../../../lib/cluster/peers/peer-calls.ts';
 import { type Machine, clientTransport } from '../../support/memory-cluster.ts';
 import type { DiskCall } from '../../support/memory-disk.ts';
 import { threeNodes } from './three-nodes.ts';

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 
-import { findClone } from '../../../lib/cluster/promotion/find-clone.ts';
-import { judgePeer } from '../../../lib/cluster/promotion/judge-peer.ts';
-import { type PeerState, parsePeerState } from '../../../lib/cluster/promotion/peer-state.ts';
+import { findClone } from '../../../lib/cluster/peers/find-clone.ts';
+import { judgePeer } from '../../../lib/cluster/peers/judge-peer.ts';
+import { type PeerState, parsePeerState } from '../../../lib/cluster/peers/peer-state.ts';
 import { type JudgedPromotion, judgePromotion } from '../../../lib/cluster/promotion/promotion-plan.ts';
 
 const id = (digit: string): string => digit.repeat(32);

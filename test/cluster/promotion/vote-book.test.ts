@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type Vote, VoteBook } from '../../../lib/cluster/promotion/vote-book.ts';
+import { type Vote, VoteBook } from '../../../lib/cluster/votes/vote-book.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
 
 const OWN = '0'.repeat(32);

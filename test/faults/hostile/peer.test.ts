@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
 import type { TransportRequest } from '../../../lib/env/network/transport.ts';
-import { PeerCalls, peerAnswer } from '../../../lib/cluster/promotion/peer-calls.ts';
+import { PeerCalls, peerAnswer } from '../../../lib/cluster/peers/peer-calls.ts';
 import { promote, stateOf, threeNodes, untilEqual } from '../../cluster/promotion/three-nodes.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import type { Machine, MemoryCluster } from '../../support/memory-cluster.ts';

@@ -1,4 +1,4 @@
-/* Models a change of the primary: auto-failover/takeover, promotion/epoch-claims and succession. */
+/* Models a change of the primary: auto-failover/takeover, epochs/epoch-claims and succession. */
 
 /* Nodes 1 and 2 begin alike, so node 1 may as well be the first of them to claim. That saves states. */
 #define MAY_CLAIM(n) (recordEpoch < EPOCHS && !won[n] && (n < 2 || hasNode1Claimed))

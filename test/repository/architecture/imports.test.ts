@@ -170,7 +170,7 @@ describe('the architecture', () => {
 
   it('opens epochs in one place, which claims them first', () => {
     const callers = FILES.filter((file) => readFileSync(file, 'utf8').includes('.openEpoch('));
-    expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/promotion/succession.ts']);
+    expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/epochs/succession.ts']);
   });
 
   it('lets the Redis gateway use only the public client, and its own two clients', () => {

@@ -4,12 +4,12 @@
  */
 import { type Random, randomId } from '../../../env/random.ts';
 import type { DataDirectory } from '../../../storage/directory/data-directory.ts';
-import { planClaim } from '../../promotion/claim-plan.ts';
-import { epochNumbersOf, nextEpochNumber } from '../../promotion/epoch-numbers.ts';
+import { planClaim } from '../../epochs/claim-plan.ts';
+import { epochNumbersOf, nextEpochNumber } from '../../epochs/epoch-numbers.ts';
 import type { PromotionCoordinator } from '../../promotion/promotion-coordinator.ts';
-import type { NodeFacts } from '../../promotion/node-facts.ts';
-import type { PeerState } from '../../promotion/peer-state.ts';
-import type { Vote } from '../../promotion/vote-book.ts';
+import type { NodeFacts } from '../../peers/node-facts.ts';
+import type { PeerState } from '../../peers/peer-state.ts';
+import type { Vote } from '../../votes/vote-book.ts';
 import type { FailoverFile } from '../../record/failover-file.ts';
 import type { LeaderRecordRegister } from '../../record/leader-record-register.ts';
 

@@ -2,9 +2,9 @@
 import { messageOf } from '../../../base/errors.ts';
 import type { Logger } from '../../../env/observe/logger.ts';
 import type { Clock } from '../../../env/time/clock.ts';
-import { isPrimary } from '../../promotion/find-clone.ts';
-import type { NodeFacts } from '../../promotion/node-facts.ts';
-import type { PeerState } from '../../promotion/peer-state.ts';
+import { isPrimary } from '../../peers/find-clone.ts';
+import type { NodeFacts } from '../../peers/node-facts.ts';
+import type { PeerState } from '../../peers/peer-state.ts';
 import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
 import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { UpstreamLink } from '../../replication/upstream-link.ts';

@@ -4,9 +4,9 @@
  * from a challenge in the arbiter, and from the archive. This module is pure.
  */
 import { namesOf } from '../../membership/member-list.ts';
-import { isPrimary } from '../../promotion/find-clone.ts';
-import { judgePeer } from '../../promotion/judge-peer.ts';
-import type { PeerState } from '../../promotion/peer-state.ts';
+import { isPrimary } from '../../peers/find-clone.ts';
+import { judgePeer } from '../../peers/judge-peer.ts';
+import type { PeerState } from '../../peers/peer-state.ts';
 import type { LeaderRecord } from '../../record/leader-record.ts';
 
 /** The result so far of one half of the start-up check: the challenge, or the comparison with the archive. */

@@ -122,7 +122,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'switchover-outwaits-a-dead-primary',
     bug: 'needless-outage',
     story: 'the target of a switchover goes on waiting for a silent primary, and so does not take over',
-    edits: [{ file: 'cluster/promotion/epoch-claims.ts', from: '(!takeover.isDue)', to: '(true)' }],
+    edits: [{ file: 'cluster/epochs/epoch-claims.ts', from: '(!takeover.isDue)', to: '(true)' }],
     plan: { ...drillPlan('primary-fails-during-a-switchover'), nodeCount: 2 },
     caughtAt: 1,
   },
@@ -146,7 +146,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a primary ends its epoch for a successor that the arbiter can not record',
     edits: [
       {
-        file: 'cluster/promotion/epoch-claims.ts',
+        file: 'cluster/epochs/epoch-claims.ts',
         from: 'if (register.known === null) return;',
         to: 'return;',
       },

@@ -127,7 +127,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a replica takes over though the record does not name it',
     edits: [
       WITHOUT_POSITION,
-      { file: 'cluster/promotion/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
+      { file: 'cluster/epochs/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
       {
         file: 'cluster/auto-failover/proof/proof.ts',
         from: '.includes(facts.nodeId) === false',
@@ -143,7 +143,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a replica judges one version of the record, and swaps on a later one',
     edits: [
       {
-        file: 'cluster/promotion/epoch-claims.ts',
+        file: 'cluster/epochs/epoch-claims.ts',
         from: 'this.#swapIn(swap.judged,',
         to: "this.#swapIn(await this.#dependencies.register.read().then((fresh) => fresh.kind === 'current' ? fresh : swap.judged),",
       },
@@ -209,7 +209,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     name: 'successor-does-not-wait',
     bug: 'stale-node',
     story: "a successor answers while the old primary's leases still run",
-    edits: [{ file: 'cluster/promotion/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
+    edits: [{ file: 'cluster/epochs/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
     plan: { ...DRILLS_ONLY, arbiter: { readers: 3, drills: ['primary-returns-during-the-takeover'] } },
     caughtAt: 1,
   },

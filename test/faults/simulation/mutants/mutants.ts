@@ -473,7 +473,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
       {
-        file: 'cluster/promotion/following-plan.ts',
+        file: 'cluster/following/following-plan.ts',
         from: '    const forkLsn = sharedWith(own, primary);',
         to: '    const forkLsn = own.end.lsn;',
       },

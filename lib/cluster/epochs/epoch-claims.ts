@@ -11,8 +11,8 @@ import { type VersionedReading, hasVersion } from '../record/reading.ts';
 import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { type ClaimFacts, planClaim, type Swap } from './claim-plan.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { PeerState } from './peer-state.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 
 /** A swap that loses to the primary's change of the holders is judged anew, at most this often. */
 const ATTEMPTS_MAX = 3;

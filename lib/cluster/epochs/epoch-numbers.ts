@@ -3,9 +3,9 @@
  * were only planned: another node may have opened one without this node's knowledge.
  */
 import { isWithinReach } from '../../protocol/epoch-history.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { PeerState } from './peer-state.ts';
-import type { VoteBook } from './vote-book.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerState } from '../peers/peer-state.ts';
+import type { VoteBook } from '../votes/vote-book.ts';
 
 /** Returns the highest epoch number that this node has opened, seen, voted for or handed over to. */
 export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {

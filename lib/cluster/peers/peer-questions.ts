@@ -20,7 +20,7 @@ import { commitsWrites } from '../role-machine.ts';
 import { PeerCalls } from './peer-calls.ts';
 import { isSameProcess } from './find-clone.ts';
 import { type PeerState, encodePeerState, parsePeerState } from './peer-state.ts';
-import type { Vote, VoteBook } from './vote-book.ts';
+import type { Vote, VoteBook } from '../votes/vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
 /**

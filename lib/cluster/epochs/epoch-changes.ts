@@ -20,8 +20,8 @@ import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { type RoleState, isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { LEASE_MS } from '../read-leases/step-lease.ts';
-import type { Fencing } from './fencing.ts';
-import type { VoteBook } from './vote-book.ts';
+import type { Fencing } from '../following/fencing.ts';
+import type { VoteBook } from '../votes/vote-book.ts';
 
 export interface EpochChangesOptions {
   readonly node: ClusterOptions;

@@ -14,9 +14,9 @@ import { commitsWrites } from '../role-machine.ts';
 import type { EpochChanges } from './epoch-changes.ts';
 import type { FailoverPolicy } from '../failover-policy.ts';
 import type { Claim, EpochClaims } from './epoch-claims.ts';
-import type { Fencing } from './fencing.ts';
-import type { Following } from './following.ts';
-import type { NodeFacts } from './node-facts.ts';
+import type { Fencing } from '../following/fencing.ts';
+import type { Following } from '../following/following.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
 
 export interface SuccessionDependencies {
   readonly logger: Logger;

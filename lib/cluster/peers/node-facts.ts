@@ -17,7 +17,7 @@ import type { Role } from '../role.ts';
 import type { FoundingFacts } from './mistaken-founding.ts';
 import type { PeerState } from './peer-state.ts';
 import { type Term, termOf } from './term.ts';
-import type { VoteBook } from './vote-book.ts';
+import type { VoteBook } from '../votes/vote-book.ts';
 import type { ReplacementApi } from './replacement-api.ts';
 
 export interface NodeFactsOptions {

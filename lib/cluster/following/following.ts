@@ -9,13 +9,13 @@ import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import type { Fencing } from './fencing.ts';
-import { givesWay } from './find-clone.ts';
-import { findFork } from './find-fork.ts';
-import { fulfilVotes } from './fulfil-votes.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { PeerState } from './peer-state.ts';
-import type { VoteBook } from './vote-book.ts';
-import type { ReplacementApi } from './replacement-api.ts';
+import { givesWay } from '../peers/find-clone.ts';
+import { findFork } from '../peers/find-fork.ts';
+import { fulfilVotes } from '../votes/fulfil-votes.ts';
+import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerState } from '../peers/peer-state.ts';
+import type { VoteBook } from '../votes/vote-book.ts';
+import type { ReplacementApi } from '../peers/replacement-api.ts';
 
 export interface FollowingOptions {
   readonly node: ClusterOptions;

@@ -1,8 +1,8 @@
 /** Decides which primary a node follows, and what it has to do for that. This module is pure. */
 import type { Epoch, EpochRef } from '../../protocol/epoch-history.ts';
-import { judgePeer, sharedWith } from './judge-peer.ts';
-import type { PeerState } from './peer-state.ts';
-import type { Term } from './term.ts';
+import { judgePeer, sharedWith } from '../peers/judge-peer.ts';
+import type { PeerState } from '../peers/peer-state.ts';
+import type { Term } from '../peers/term.ts';
 
 export interface FollowingFacts {
   readonly own: PeerState;

@@ -6,7 +6,13 @@ import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch
 import { FAILOVER_REPORT, type FailoverReport } from '../record/failover-report.ts';
 import { MEMBERS, MEMBER_NAME, MEMBER_URL, type Member } from '../membership/member-list.ts';
 import { type RoleState, isRoleState } from '../role-machine.ts';
-import { ANNOUNCED_POSITION, EPOCH_REF, type AnnouncedPosition, VOTE, type Vote } from './vote-book.ts';
+import {
+  ANNOUNCED_POSITION,
+  EPOCH_REF,
+  type AnnouncedPosition,
+  VOTE,
+  type Vote,
+} from '../votes/vote-book.ts';
 
 export interface PeerState {
   readonly nodeId: string;

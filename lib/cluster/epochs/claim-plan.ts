@@ -2,7 +2,7 @@
  * Decides whether the leader record lets a node open an epoch. A takeover and an operator's promotion obey
  * the same rule. This module is pure.
  */
-import type { PeerState } from './peer-state.ts';
+import type { PeerState } from '../peers/peer-state.ts';
 import { type LeaderRecord, lacksPosition } from '../record/leader-record.ts';
 import { type Reading, type VersionedReading, describeReading } from '../record/reading.ts';
 
