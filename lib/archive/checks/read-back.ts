@@ -33,6 +33,11 @@ export class ReadBack {
     this.#creditBytes = 0;
   }
 
+  /** Lets the next audit read only the manifest, because other work has just downloaded objects. */
+  spendCredit(): void {
+    this.#creditBytes = Math.min(this.#creditBytes, -BYTES_PER_AUDIT);
+  }
+
   /**
    * Leaves its findings with the checker.
    * @throws the store's errors.

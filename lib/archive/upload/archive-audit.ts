@@ -71,6 +71,10 @@ export class ArchiveAudit {
     this.#needsSnapshot = false;
   }
 
+  noteDownload(): void {
+    this.#readBack.spendCredit();
+  }
+
   startIfDue(): void {
     if (this.#needsSnapshot || this.#term.progress.run?.base === undefined) return;
     this.#repeatedProbe.startIfDue(() => this.#run());

@@ -123,7 +123,8 @@ export class Archiver {
     this.#log = new LogUploader(term);
     this.#corrections = new CorrectionWriter(this.#term);
     this.#marks = new MarkWriter(term);
-    this.#reencryption = archive.store.encryption && new Reencryption(term, archive.store.encryption);
+    const { encryption } = archive.store;
+    this.#reencryption = encryption && new Reencryption(term, encryption, () => this.#audit.noteDownload());
     this.#snapshots = new SnapshotScheduler({
       term,
       log: this.#log,

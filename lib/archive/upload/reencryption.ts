@@ -24,6 +24,7 @@ const SETTLE_MS = 15_000;
 export class Reencryption {
   readonly #term: ArchiveTerm;
   readonly #encryption: Encryption;
+  readonly #onCopied: () => void;
   readonly #failure: LogOnce;
   readonly #deletionFailure: LogOnce;
   /** These objects are damaged or in cold storage. They keep their key until they expire. */
@@ -38,7 +39,8 @@ export class Reencryption {
   #recountMs: number | undefined;
   #dueMs = 0;
 
-  constructor(term: ArchiveTerm, encryption: Encryption) {
+  constructor(term: ArchiveTerm, encryption: Encryption, onCopied: () => void) {
+    this.#onCopied = onCopied;
     this.#term = term;
     this.#encryption = encryption;
     this.#failure = new LogOnce(term.source.logger, "can not use the archive's keys");
@@ -144,6 +146,7 @@ export class Reencryption {
       if (Buffer.isBuffer(body)) {
         await archive.store.put(object.name, body, signal);
         this.#soundNames.add(object.name);
+        this.#onCopied();
       } else this.#unreadableNames.add(object.storedName);
       this.#isListingStale = true;
     }

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
+import { ReadBack } from '../../../lib/archive/checks/read-back.ts';
 import { EncryptingStore } from '../../../lib/archive/encryption/encrypting-store.ts';
 import { KeyFile } from '../../../lib/archive/encryption/key-file.ts';
 import { findCatalog } from '../../../lib/archive/load-catalog.ts';
 import type { ObjectStore } from '../../../lib/archive/object-store.ts';
+import { ObjectChecker } from '../../../lib/archive/retention/object-checker.ts';
 import { ObjectStoreError } from '../../../lib/archive/stores/object-store-error.ts';
 import type { ArchiveTerm } from '../../../lib/archive/upload/archive-term.ts';
 import { Reencryption } from '../../../lib/archive/upload/reencryption.ts';
@@ -25,6 +27,7 @@ describe('a change of the key', () => {
   let isLocked: boolean;
   let store: ObjectStore;
   let reencryption: Reencryption;
+  let readBack: ReadBack;
 
   beforeEach(async () => {
     clock = new FakeClock();
@@ -55,7 +58,10 @@ describe('a change of the key', () => {
     store = new EncryptingStore(lockable, keyFile, { clock, random: new RealRandom() });
     const source = { clusterId: log.clusterId, logger: SILENT_LOGGER, environment: { clock } };
     const term = { archive: { store }, source, epoch: log.history.current, signal };
-    reencryption = new Reencryption(term as unknown as ArchiveTerm, store.encryption!);
+    readBack = new ReadBack(new ObjectChecker(store, clock, SILENT_LOGGER));
+    reencryption = new Reencryption(term as unknown as ArchiveTerm, store.encryption!, () =>
+      readBack.spendCredit(),
+    );
   }
 
   async function runFor(seconds: number): Promise<void> {
@@ -72,6 +78,20 @@ describe('a change of the key', () => {
   const storedName = (name: string, key: string): string => bucket.names(`${name}.key-${idOf(key)}`)[0]!;
   const countOf = (method: string, name: string): number =>
     bucket.requests.filter((request) => request.method === method && request.name === name).length;
+
+  it('spares the next audit, and only that one, the download of what it has just copied', async () => {
+    await runFor(5);
+    const catalog = await findCatalog(withKeys(bucket, SECOND), { signal });
+    const logName = storedName(
+      names.find((name) => name.includes('/log/'))!,
+      SECOND,
+    );
+    const before = countOf('get', logName);
+    for (const readCount of [0, 1]) {
+      await clock.until(readBack.run(catalog, signal));
+      expect(countOf('get', logName) - before).to.equal(readCount);
+    }
+  });
 
   it('deletes no original once a later primary uses the archive', async () => {
     // That primary has the keys in the other order, so it deletes each of this one's copies.
