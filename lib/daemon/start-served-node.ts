@@ -136,7 +136,7 @@ export async function startServedNode({
   const listener = new HttpListener({
     host: config.host,
     port,
-    handler: app.callback(),
+    ...app,
     streams,
     clock,
     logger,

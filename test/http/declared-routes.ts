@@ -8,9 +8,13 @@ import { FakeClock } from '../support/fake-clock.ts';
 
 const REDIS = {} as RedisSupport;
 
+export const ALL_ROUTES: readonly Route[] = [
+  ...dataCalls(redisCalls(REDIS)),
+  ...koaRoutes(),
+  ...redisRoutes(REDIS, new FakeClock()),
+];
+
 /** Maps a name such as `GET /get/` to its route. */
 export const DECLARED_ROUTES: ReadonlyMap<string, Route> = new Map(
-  [...dataCalls(redisCalls(REDIS)), ...koaRoutes(), ...redisRoutes(REDIS, new FakeClock())].flatMap((route) =>
-    route.methods.map((method) => [`${method} ${route.path}`, route] as const),
-  ),
+  ALL_ROUTES.flatMap((route) => route.methods.map((method) => [`${method} ${route.path}`, route] as const)),
 );

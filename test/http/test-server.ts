@@ -107,7 +107,7 @@ export class TestServer {
       ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }),
     });
     const guard = new WriteGuard(app.allowedHosts ?? []);
-    const handler = createApp({
+    const application = createApp({
       addedRoutes: redis ? redisRoutes(redis, clock) : [],
       node,
       clock,
@@ -121,12 +121,12 @@ export class TestServer {
       ...app,
       bodyIdleMs: () => app.bodyIdleMs ?? LIMITS.bodyIdleMs,
       requestBodies,
-    }).callback();
+    });
     const fast = isFast ? { fast: { calls, guard: () => guard, access: () => access.guard } } : {};
     const listener = new HttpListener({
       host: '127.0.0.1',
       port: 0,
-      handler,
+      ...application,
       streams,
       clock,
       logger,

@@ -5,6 +5,7 @@ import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { WatchEvent } from '../../services/watch/watcher.ts';
 import type { Problem } from './problem.ts';
 import { NDJSON_TYPE } from './progress-lines.ts';
+import type { Route } from '../route.ts';
 
 export interface WatchFormat {
   readonly contentType: string;
@@ -32,8 +33,13 @@ export function watchFormatOf(accept = ''): WatchFormat {
  * For a client of server-sent events, converts a 503 into a 200 with one error event. An EventSource reconnects
  * when a 200 stream ends, but never after another status.
  */
-export function problemAsEvent(problem: Problem, accept: string | undefined): Problem | undefined {
-  if (problem.status !== 503 || watchFormatOf(accept) !== EVENTS) return undefined;
+export function problemAsEvent(
+  problem: Problem,
+  route: Route | undefined,
+  accept: string | undefined,
+): Problem {
+  if (problem.status !== 503 || route?.sendsEvents !== true || watchFormatOf(accept) !== EVENTS)
+    return problem;
   const { 'Retry-After': retryAfterS = '1', ...headers } = problem.headers;
   return {
     status: 200,

@@ -21,7 +21,6 @@ import { CompactRequest } from './compact-request.ts';
 import { ConnectionCaps } from './connection-caps.ts';
 import type { FastPathOptions } from './fast-path-host.ts';
 import { FastPath } from './fast-path.ts';
-import { handleHalfClose } from './half-close.ts';
 import { HeldRequests } from './held-requests.ts';
 import { InFlightRequests } from './in-flight-requests.ts';
 import { DEFAULT_LIMITS, type ListenerLimits } from './listener-limits.ts';
@@ -31,6 +30,7 @@ import { PlainRequests, beginsPlainRequest } from './plain-requests.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
 import { problemOf } from '../answer/problem.ts';
 import { problemAsEvent } from '../answer/watch-lines.ts';
+import type { RoutesByPath } from '../route.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { createSecureServer, replaceCredentials } from '../../env/network/secure-server.ts';
 import { UnreadableRequests } from './unreadable-requests.ts';
@@ -41,6 +41,7 @@ export interface ListenerOptions {
   readonly port: number;
   /** Koa's `app.callback()`. It must answer every request itself, even if the request fails. */
   readonly handler: (req: IncomingMessage, res: ServerResponse) => Promise<void>;
+  readonly routes?: RoutesByPath;
   readonly streams: OpenStreams;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -305,21 +306,16 @@ export class HttpListener {
     // After an Upgrade header, Node.js drops the rest of the chunk, and could resume within the next request.
     if (this.#closing || req.headers.upgrade !== undefined) this.#makeLast(res);
     if (before !== undefined) return this.#handleAfter(before, req, res);
-    if (!isFull) return this.#begin(req, res);
+    if (!isFull) return void this.#options.handler(req, res);
     this.#makeLast(res);
     const plain = problemOf(
       new ShiplogError('overloaded', 'too many requests are waiting already; try again shortly'),
     );
-    const isWatch = req.url?.split('?', 1)[0] === '/watch';
-    const problem = (isWatch ? problemAsEvent(plain, req.headers.accept) : undefined) ?? plain;
+    const [route] = this.#options.routes?.get(req.url!.split('?', 1)[0]!) ?? [];
+    const problem = problemAsEvent(plain, route, req.headers.accept);
     res
       .writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) })
       .end(problem.body);
-  }
-
-  #begin(req: IncomingMessage, res: ServerResponse): void {
-    handleHalfClose(res, this.#options.fast?.calls.node);
-    void this.#options.handler(req, res);
   }
 
   #makeLast(res: ServerResponse): void {
@@ -332,7 +328,7 @@ export class HttpListener {
     const endWait = this.#held.add(req);
     const proceed = (): void => {
       endWait();
-      if (!req.socket.destroyed) this.#begin(req, res);
+      if (!req.socket.destroyed) void this.#options.handler(req, res);
     };
     // A request without a body waits one more turn. It can finish synchronously, so a thousand of them would
     // otherwise run back to back and delay other clients.

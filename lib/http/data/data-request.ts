@@ -39,7 +39,6 @@ export interface DataCall extends Route {
    * can't use up the memory for writes.
    */
   readonly bodies: 'none' | 'of writes' | 'of reads';
-  readonly isRead?: true;
   /**
    * Validates everything in a request but its body. It runs before `answer`.
    * @throws ShiplogError

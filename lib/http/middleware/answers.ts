@@ -8,7 +8,7 @@ import { problemAsEvent } from '../answer/watch-lines.ts';
 import { answerAndClose } from '../connection/lingering-close.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { type RequestTarget, isDataTarget } from '../request/request-target.ts';
+import type { RequestTarget } from '../request/request-target.ts';
 
 export function answers(options: RouteOptions): HttpMiddleware {
   const { node, logger } = options;
@@ -45,15 +45,14 @@ function showProblem(ctx: HttpContext, error: unknown, node: NodeApi): void {
   // The target is undefined if the request was refused before its URL was parsed.
   const target = ctx.state.target as RequestTarget | undefined;
   const plain = problemOf(error);
-  const problem =
-    (target?.route === '/watch' ? problemAsEvent(plain, ctx.req.headers.accept) : undefined) ?? plain;
+  const problem = problemAsEvent(plain, ctx.state.route, ctx.req.headers.accept);
   ctx.respond = true;
   ctx.status = problem.status;
   ctx.set(problem.headers);
   // An error is not the value, so it has no ETag. That of a 412 tells the client the key's current version.
   if (problem.status !== 412) ctx.remove(ETAG_HEADER);
   ctx.body = problem.body;
-  if (target !== undefined && isDataTarget(target)) {
+  if (target?.declared.some(({ usesKeys }) => usesKeys) === true) {
     ctx.set(POSITION_HEADER, formatPosition(positionAfterProblem(error, node.reads.visiblePosition())));
   }
 }

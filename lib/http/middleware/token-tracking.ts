@@ -31,8 +31,12 @@ export function tokenTracking({ clock }: RouteOptions): HttpMiddleware {
   };
 }
 
-function logReaderOf({ method, req, state: { target } }: HttpContext): { readonly name: string } | undefined {
-  if (method !== 'GET' || target.route !== '/wal') return undefined;
+function logReaderOf({
+  method,
+  req,
+  state: { target, route },
+}: HttpContext): { readonly name: string } | undefined {
+  if (method !== 'GET' || route?.streamsLog !== true) return undefined;
   const name = new URLSearchParams(target.search).get('name') ?? req.socket.remoteAddress ?? '';
   return { name: name.slice(0, NAME_LENGTH_MAX) };
 }

@@ -3,6 +3,7 @@
  * key.ts decodes it. Koa sees only the route, so that it cannot decode or normalize the key.
  */
 import { ShiplogError } from '../../base/errors.ts';
+import type { Route, RoutesByPath } from '../route.ts';
 import { parseHostName } from './host-name.ts';
 import { escapeDotSegments } from './key.ts';
 import { quoted } from './query.ts';
@@ -17,7 +18,9 @@ export interface RequestTarget {
    * `/get/`.
    */
   readonly route: string;
-  /** The key, still percent-encoded, one character per byte. Undefined if the route takes no key. */
+  /** The routes at this path, of any method. */
+  readonly declared: readonly Route[];
+  /** The key or name after the route, still percent-encoded, one character per byte. */
   readonly rawKey: string | undefined;
   /** The query string with its question mark, still encoded, or an empty string. */
   readonly search: string;
@@ -28,9 +31,12 @@ export interface RequestTarget {
   readonly authority: string | undefined;
 }
 
-/** @throws ShiplogError `bad-request` if the target is neither a path nor an http URL. */
-export function parseRequestTarget(target: string): RequestTarget {
-  if (target.charCodeAt(0) === SLASH) return fromPath(target, undefined);
+/**
+ * @param routes may be left out for a write of keys: any second slash in its path begins the key.
+ * @throws ShiplogError `bad-request` if the target is neither a path nor an http URL.
+ */
+export function parseRequestTarget(target: string, routes?: RoutesByPath): RequestTarget {
+  if (target.charCodeAt(0) === SLASH) return fromPath(target, undefined, routes);
 
   const absolute = /^https?:\/\/([^/?#]*)([^]*)$/i.exec(target);
   if (absolute === null) {
@@ -46,12 +52,7 @@ export function parseRequestTarget(target: string): RequestTarget {
       `the URL of the request names ${quoted(authority)} as its host, expected host or host:port`,
     );
   }
-  return fromPath(rest.startsWith('/') ? rest : `/${rest}`, authority);
-}
-
-/** Returns whether the target reads or writes keys. The response to such a request carries a log position. */
-export function isDataTarget(target: RequestTarget): boolean {
-  return target.rawKey !== undefined || BULK_ROUTES.has(target.route);
+  return fromPath(rest.startsWith('/') ? rest : `/${rest}`, authority, routes);
 }
 
 /** Escapes a request target for a `Location` header, so that the redirected request names the same key. */
@@ -63,31 +64,12 @@ export function targetForRedirect(target: string): string {
 }
 
 const SLASH = 0x2f;
-const DATA_ROUTES: ReadonlySet<string> = new Set([
-  '/get/',
-  '/set/',
-  '/del/',
-  '/touch/',
-  '/incr/',
-  '/history/',
-  '/collection/',
-]);
-/** The routes that handle many keys in one request. */
-const BULK_ROUTES: ReadonlySet<string> = new Set([
-  '/batch',
-  '/redis',
-  '/mget',
-  '/keys',
-  '/import',
-  '/export',
-  '/usage',
-  '/watch',
-  '/undo',
-]);
-const PEER_ROUTE = '/peer/';
-export const CONSOLE_ROUTE = '/console/';
 
-function fromPath(raw: string, authority: string | undefined): RequestTarget {
+function fromPath(
+  raw: string,
+  authority: string | undefined,
+  routes: RoutesByPath | undefined,
+): RequestTarget {
   if (raw.includes('#')) {
     throw new ShiplogError(
       'bad-request',
@@ -99,15 +81,9 @@ function fromPath(raw: string, authority: string | undefined): RequestTarget {
   const search = raw.slice(path.length);
 
   const prefix = path.slice(0, path.indexOf('/', 1) + 1);
-  if (DATA_ROUTES.has(prefix)) {
-    return { raw, route: prefix, rawKey: path.slice(prefix.length), search, authority };
-  }
-  return { raw, route: routeOf(path), rawKey: undefined, search, authority };
-}
-
-function routeOf(path: string): string {
-  if (path.startsWith(PEER_ROUTE)) return PEER_ROUTE;
-  if (path.startsWith(CONSOLE_ROUTE)) return CONSOLE_ROUTE;
+  const hasKey = prefix !== '' && (routes?.has(prefix) ?? true);
   // `/%` matches no route. It keeps unusual characters away from the legacy `url.parse`, which Koa would call.
-  return /^[\w./~-]*$/.test(path) ? path : '/%';
+  const route = hasKey ? prefix : /^[\w./~-]*$/.test(path) ? path : '/%';
+  const rawKey = hasKey ? path.slice(prefix.length) : undefined;
+  return { raw, route, declared: routes?.get(route) ?? [], rawKey, search, authority };
 }

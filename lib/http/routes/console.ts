@@ -4,7 +4,8 @@ import { extname } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import { readConsoleFiles } from '../../env/console-files.ts';
 import type { HttpContext, KoaRoute } from '../http-context.ts';
-import { CONSOLE_ROUTE } from '../request/request-target.ts';
+
+export const CONSOLE_ROUTE = '/console/';
 
 const HEADERS = {
   'Content-Security-Policy':

@@ -10,7 +10,7 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 import { requestOf, show } from './koa-request.ts';
 
 export function koaRouteOf(call: DataCall): KoaRoute {
-  return { ...call, handle: (ctx, options) => execute(call, ctx, options) };
+  return { ...call, usesKeys: true, handle: (ctx, options) => execute(call, ctx, options) };
 }
 
 async function execute(call: DataCall, ctx: HttpContext, options: RouteOptions): Promise<void> {

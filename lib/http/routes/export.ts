@@ -21,6 +21,7 @@ import { stampedRequestOf } from './koa-request.ts';
 export const EXPORT: KoaRoute = {
   methods: ['GET'],
   path: '/export',
+  usesKeys: true,
   scope: 'client-read',
   prefixRule: prefixInQuery,
   query: [...READ_PARAMETERS, 'prefix', PROGRESS_PARAMETER],

@@ -31,6 +31,7 @@ import { BYTES_PARAMETER, READ_PARAMETERS, acceptsBase64 } from '../request/para
 export const HISTORY: KoaRoute = {
   methods: ['GET'],
   path: '/history/',
+  usesKeys: true,
   scope: 'client-read',
   prefixRule: keyInPath,
   query: [...READ_PARAMETERS, 'limit', 'until', BYTES_PARAMETER, PROGRESS_PARAMETER],

@@ -30,6 +30,7 @@ export const IMPORT_ROUTES: readonly KoaRoute[] = [
   {
     methods: ['POST'],
     path: '/import',
+    usesKeys: true,
     scope: 'client-write',
     prefixRule: keysInBody,
     query: [...WRITE_PARAMETERS, 'skip', 'id', 'progress'],
@@ -39,6 +40,7 @@ export const IMPORT_ROUTES: readonly KoaRoute[] = [
   {
     methods: ['GET'],
     path: '/import',
+    usesKeys: true,
     scope: 'client-write',
     // `idIn` confines the id to the token's namespace.
     prefixRule: noKeys,

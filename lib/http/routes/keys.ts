@@ -10,7 +10,7 @@ import type { KeyRemoval } from '../../services/write-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { rangeInQuery } from '../access/prefix-rules.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
+import { type Progress, ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { MIN_HEADER, WRITE_PARAMETERS, refuseUnsynced } from '../request/parameters.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
@@ -21,6 +21,8 @@ import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts
 export const DELETE_KEYS: KoaRoute = {
   methods: ['DELETE'],
   path: '/keys',
+  usesKeys: true,
+  endsAtHalfClose: (query) => !wantsProgress(query),
   scope: 'client-write',
   prefixRule: rangeInQuery,
   query: [...WRITE_PARAMETERS, ...RANGE_PARAMETERS, 'all', 'progress'],

@@ -5,17 +5,33 @@ import { READ_PARAMETERS } from '../request/parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
 import { serveTransport } from './transport-adapter.ts';
 
+const endsAtHalfClose = (): boolean => true;
+
 export const NODE_ROUTES: readonly KoaRoute[] = [
-  { methods: ['GET'], path: '/wal', scope: 'replication', handle: serveLog },
+  {
+    methods: ['GET'],
+    path: '/wal',
+    scope: 'replication',
+    streamsLog: true,
+    endsAtHalfClose,
+    handle: serveLog,
+  },
   // Backups download a snapshot. It has the same rows as an export of all keys, so it needs no wider scope.
   {
     methods: ['GET'],
     path: '/snapshot',
     scope: 'client-read',
     query: READ_PARAMETERS,
+    endsAtHalfClose,
     handle: serveSnapshot,
   },
-  { methods: ['GET', 'POST', 'PUT', 'DELETE'], path: '/peer/', scope: 'replication', handle: servePeer },
+  {
+    methods: ['GET', 'POST', 'PUT', 'DELETE'],
+    path: '/peer/',
+    scope: 'replication',
+    endsAtHalfClose,
+    handle: servePeer,
+  },
 ];
 
 function serveLog(ctx: HttpContext, options: RouteOptions): Promise<void> {

@@ -4,7 +4,13 @@ import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { FRESH } from './status.ts';
 
 /** The traffic names keys of any prefix, so neither a monitor nor a limited token may see it. */
-export const TRAFFIC: KoaRoute = { methods: ['GET'], path: '/traffic', scope: 'client-read', handle };
+export const TRAFFIC: KoaRoute = {
+  methods: ['GET'],
+  path: '/traffic',
+  scope: 'client-read',
+  isUnmetered: true,
+  handle,
+};
 
 function handle(ctx: HttpContext, { accounting: { meter, slowCalls }, access, clock }: RouteOptions): void {
   const traffic: TrafficDocument = {

@@ -43,6 +43,8 @@ const OWN_PARAMETERS = [
 export const UNDO: KoaRoute = {
   methods: ['POST'],
   path: '/undo',
+  usesKeys: true,
+  endsAtHalfClose: () => true,
   scope: 'client-write',
   prefixRule: keyOrRangeInQuery,
   query: [...WRITE_PARAMETERS, ...RANGE_PARAMETERS, ...OWN_PARAMETERS],

@@ -13,6 +13,8 @@ import { stampedRequestOf } from './koa-request.ts';
 export const USAGE: KoaRoute = {
   methods: ['GET'],
   path: '/usage',
+  usesKeys: true,
+  endsAtHalfClose: () => true,
   scope: 'client-read',
   prefixRule: prefixInQuery,
   query: [...READ_PARAMETERS, 'prefix', 'delimiter', 'limit'],

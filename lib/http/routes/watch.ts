@@ -24,6 +24,9 @@ const OWN_BYTES = 16 * KIB;
 export const WATCH: KoaRoute = {
   methods: ['GET'],
   path: '/watch',
+  usesKeys: true,
+  sendsEvents: true,
+  endsAtHalfClose: () => true,
   scope: 'client-read',
   prefixRule: watchedKeys,
   query: WATCH_PARAMETERS,
