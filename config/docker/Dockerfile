@@ -25,9 +25,9 @@ RUN sh bin/build --command \
     && chmod -R a+rX,go-w .
 
 FROM ${BASE}
-# A node needs the system's CAs, as for Amazon S3, and `shiplog init` needs openssl. A slim base has neither.
+# A node needs the system's CAs, as for Amazon S3. A slim base has none.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates openssl \
+    && apt-get install -y --no-install-recommends ca-certificates \
     && rm -rf /var/lib/apt/lists/*
 # A new named volume gets the owner of the directory that it is mounted on.
 RUN groupadd --gid 10001 shiplog \

@@ -48,8 +48,7 @@ export function addInitCommand(program: Command, context: CommandContext, system
     .description(
       "Writes a directory for each machine of a new cluster, and one for clients. A machine's " +
         'directory holds its configuration, access tokens, certificate, systemd unit and install.sh. ' +
-        'Run the command on a machine that will not be a node. It needs openssl, and makes no ' +
-        'network connections.',
+        'Run the command on a machine that will not be a node. It makes no network connections.',
     )
     .argument('[machines...]', 'the machines, each as [NAME=]HOST[:PORT]; the first one becomes the primary')
     .configureHelp({ subcommandTerm: (command) => command.name() })

@@ -1,14 +1,14 @@
-/** The CA of a cluster: `ca.key` and `ca.pem` in its folder. The program `openssl` makes the certificates. */
-import { execFile } from 'node:child_process';
-import { X509Certificate, generateKeyPairSync } from 'node:crypto';
-import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
-import { ShiplogError } from '../../base/errors.ts';
-import { isMissing } from '../../env/system-error.ts';
+/** The CA of a cluster: `ca.key` and `ca.pem` in its folder. */
+import { X509Certificate, createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { join } from 'node:path';
+import type * as X509 from '@peculiar/x509';
+import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { readTls } from '../../config/tls-files.ts';
+import { CredentialFile } from '../../env/disk/credential-file.ts';
+import type { TlsIdentity } from '../../env/network/tls-credentials.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { isAddress } from './machine.ts';
-import { createFiles, withScratchFolder } from './private-files.ts';
+import { createFiles } from './private-files.ts';
 
 export interface CertificateRequest {
   readonly name: string;
@@ -25,56 +25,38 @@ const DAY_MS = 86_400_000;
 /** Certificates are dated back, so that a machine whose clock is behind accepts them at once. */
 const BACKDATE_MS = DAY_MS;
 
-/**
- * `openssl ca` can set the start of a certificate, which `openssl x509` can't before version 3.4. On macOS, the
- * program is LibreSSL, which lacks `rand_serial`.
- */
-const OPENSSL_CONFIG = `[req]
-distinguished_name = subject
-[subject]
-[ca]
-default_ca = authority
-[authority]
-database = index
-new_certs_dir = .
-serial = serial
-default_md = sha256
-policy = policy
-x509_extensions = extensions
-[policy]
-commonName = supplied
-[extensions]
-subjectKeyIdentifier = hash
-`;
-
 export class CertificateAuthority {
   /** The CA's own certificate, in PEM. */
   readonly certificate: string;
+  readonly #key: string;
   readonly #context: InstallerContext;
   readonly #directory: string;
 
-  private constructor(context: InstallerContext, directory: string, certificate: string) {
+  private constructor(context: InstallerContext, directory: string, { certificates, key }: TlsIdentity) {
     this.#context = context;
     this.#directory = directory;
-    this.certificate = certificate;
+    this.certificate = certificates;
+    this.#key = key;
   }
 
   static async create(context: InstallerContext, directory: string): Promise<CertificateAuthority> {
     const { clock, random } = context.environment;
-    await createFiles(directory, { 'ca.key': newPrivateKey() });
-    const certificate = await sign(context, directory, {
-      // A client that trusts several clusters tells their CAs apart by this name.
-      name: `Shiplog CA ${random.bytes(4).toString('hex')}`,
-      keyFile: join(directory, 'ca.key'),
-      issuerFlags: ['-selfsign'],
-      endMs: clock.wallMs() + CA_DAYS * DAY_MS,
+    const x509 = await loadX509();
+    const key = newPrivateKey();
+    // A client that trusts several clusters tells their CAs apart by this name.
+    const name = `CN=Shiplog CA ${random.bytes(4).toString('hex')}`;
+    const certificates = await sign(context, key, {
+      subject: name,
+      issuer: name,
+      publicKey: publicKeyOf(key),
+      notAfter: new Date(clock.wallMs() + CA_DAYS * DAY_MS),
       extensions: [
-        'basicConstraints = critical, CA:TRUE, pathlen:0',
-        'keyUsage = critical, keyCertSign, cRLSign',
+        new x509.BasicConstraintsExtension(true, 0, true),
+        new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
       ],
     });
-    await createFiles(directory, { 'ca.pem': certificate });
-    return new CertificateAuthority(context, directory, certificate);
+    await createFiles(directory, { 'ca.key': key, 'ca.pem': certificates });
+    return new CertificateAuthority(context, directory, { certificates, key });
   }
 
   /** @throws ShiplogError `bad-config` if key or certificate is missing, or they don't match. */
@@ -85,37 +67,49 @@ export class CertificateAuthority {
       caFile: undefined,
       clientCaFile: undefined,
     });
-    return new CertificateAuthority(context, directory, identity!.certificates);
+    return new CertificateAuthority(context, directory, identity!);
   }
 
   /**
    * Returns a certificate in PEM, for use as a server and as a client. It ends no later than the CA's own.
-   * @throws ShiplogError `bad-config` if the CA has expired, or openssl is missing or fails.
+   * @throws ShiplogError `bad-config` if the CA has expired, or one of the two keys is unusable.
    */
   async issue({ name, keyFile, hosts, scopeUris, days }: CertificateRequest): Promise<string> {
+    const { clock, disk } = this.#context.environment;
     const caFile = join(this.#directory, 'ca.pem');
-    const nowMs = this.#context.environment.clock.wallMs();
-    const caEnd = new X509Certificate(this.certificate).validToDate;
-    if (caEnd.getTime() <= nowMs) {
-      throw new ShiplogError('bad-config', `the CA in ${caFile} expired on ${caEnd.toISOString()}`);
+    const x509 = await loadX509();
+    const ca = new x509.X509Certificate(new X509Certificate(this.certificate).raw);
+    if (ca.notAfter.getTime() <= clock.wallMs()) {
+      throw new ShiplogError('bad-config', `the CA in ${caFile} expired on ${ca.notAfter.toISOString()}`);
     }
-    const altNames = [
-      ...hosts.map((host) => `${isAddress(host) ? 'IP' : 'DNS'}:${host}`),
-      ...scopeUris.map((uri) => `URI:${uri}`),
-    ];
-    return sign(this.#context, this.#directory, {
-      name,
-      keyFile,
-      issuerFlags: ['-cert', resolve(caFile)],
-      endMs: Math.min(nowMs + days * DAY_MS, caEnd.getTime()),
-      extensions: [
-        'authorityKeyIdentifier = keyid',
-        'basicConstraints = critical, CA:FALSE',
-        'keyUsage = critical, digitalSignature',
-        'extendedKeyUsage = serverAuth, clientAuth',
-        `subjectAltName = ${[...new Set(altNames)].join(', ')}`,
-      ],
-    });
+    const key = await new CredentialFile(disk, keyFile).read();
+    const caKeyId = ca.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
+    try {
+      return await sign(this.#context, this.#key, {
+        subject: [{ CN: [name] }],
+        issuer: ca.subjectName,
+        publicKey: publicKeyOf(key),
+        notAfter: new Date(Math.min(clock.wallMs() + days * DAY_MS, ca.notAfter.getTime())),
+        extensions: [
+          ...(caKeyId === undefined ? [] : [new x509.AuthorityKeyIdentifierExtension(caKeyId)]),
+          new x509.BasicConstraintsExtension(false, undefined, true),
+          new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+          new x509.ExtendedKeyUsageExtension([
+            x509.ExtendedKeyUsage.serverAuth,
+            x509.ExtendedKeyUsage.clientAuth,
+          ]),
+          new x509.SubjectAlternativeNameExtension([
+            ...[...new Set(hosts)].map(
+              (value) => ({ type: isAddress(value) ? x509.IP : x509.DNS, value }) as const,
+            ),
+            ...scopeUris.map((value) => ({ type: x509.URL, value }) as const),
+          ]),
+        ],
+      });
+    } catch (error) {
+      const message = `the CA in ${caFile} can't certify the key in ${keyFile}: ${messageOf(error)}`;
+      throw new ShiplogError('bad-config', message, { cause: error });
+    }
   }
 }
 
@@ -125,55 +119,32 @@ export function newPrivateKey(): string {
   return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
-interface Signing {
-  readonly name: string;
-  readonly keyFile: string;
-  readonly issuerFlags: readonly string[];
-  readonly endMs: number;
-  readonly extensions: readonly string[];
+async function loadX509(): Promise<typeof X509> {
+  // The library needs this polyfill while it loads.
+  await import('reflect-metadata');
+  return import('@peculiar/x509');
 }
 
-function sign(context: InstallerContext, caDirectory: string, signing: Signing): Promise<string> {
-  const { clock, random } = context.environment;
-  const startMs = clock.wallMs() - BACKDATE_MS;
-  // The first byte keeps the number positive, and its length fixed.
-  const serial = `40${random.bytes(16).toString('hex')}\n`;
-  return withScratchFolder(join(caDirectory, 'openssl'), async (scratch) => {
-    await createFiles(scratch, {
-      config: `${OPENSSL_CONFIG}${signing.extensions.join('\n')}\n`,
-      index: '',
-      serial,
-    });
-    await openssl(context, scratch, [
-      ['req', '-new', '-config', 'config', '-out', 'request'],
-      ['-key', resolve(signing.keyFile), '-subj', `/CN=${signing.name}`],
-    ]);
-    return openssl(context, scratch, [
-      ['ca', '-batch', '-notext', '-config', 'config', '-in', 'request'],
-      ['-keyfile', resolve(caDirectory, 'ca.key'), ...signing.issuerFlags],
-      ['-startdate', opensslTime(startMs), '-enddate', opensslTime(signing.endMs)],
-    ]);
-  });
+function publicKeyOf(privateKey: string): Buffer<ArrayBuffer> {
+  return createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
 }
 
-/** Runs openssl in `directory`, and returns its standard output. */
-async function openssl(
-  { variables }: InstallerContext,
-  directory: string,
-  argumentGroups: readonly (readonly string[])[],
+async function sign(
+  { environment: { clock, random } }: InstallerContext,
+  caKey: string,
+  fields: Omit<X509.X509CertificateCreateWithKeyParams, 'signingKey'>,
 ): Promise<string> {
-  try {
-    const options = { cwd: directory, env: variables };
-    return (await promisify(execFile)('openssl', argumentGroups.flat(), options)).stdout;
-  } catch (error) {
-    const message = isMissing(error)
-      ? 'the program openssl, which makes the certificates, is not on the PATH: install it'
-      : `openssl could not make a certificate: ${(error as { stderr?: string }).stderr?.trim()}`;
-    throw new ShiplogError('bad-config', message, { cause: error });
-  }
-}
-
-/** Formats a time as `YYYYMMDDHHMMSSZ`. */
-function opensslTime(ms: number): string {
-  return new Date(ms).toISOString().replaceAll(/[-:T]|\.\d+/g, '');
+  const x509 = await loadX509();
+  const key = createPrivateKey(caKey);
+  // An operator may have put a CA of their own into the folder, with another kind of key.
+  const { kty, crv = '' } = key.export({ format: 'jwk' });
+  const name = kty === 'RSA' ? 'RSASSA-PKCS1-v1_5' : kty === 'EC' ? 'ECDSA' : crv;
+  const certificate = await x509.X509CertificateGenerator.create({
+    ...fields,
+    signingKey: key.toCryptoKey({ name, namedCurve: crv, hash: 'SHA-256' }, false, ['sign']),
+    serialNumber: random.bytes(16).toString('hex'),
+    notBefore: new Date(clock.wallMs() - BACKDATE_MS),
+    extensions: [await x509.SubjectKeyIdentifierExtension.create(fields.publicKey), ...fields.extensions!],
+  });
+  return `${certificate.toString('pem')}\n`;
 }

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,9 +21,6 @@ const BUCKET_KEY = { AWS_ACCESS_KEY_ID: 'dummy-id', AWS_SECRET_ACCESS_KEY: 'dumm
 describe('shiplog init', () => {
   let folder: InitFolder;
 
-  before(function () {
-    requires(this, 'openssl');
-  });
   beforeEach(() => {
     folder = new InitFolder();
   });
@@ -143,7 +141,8 @@ describe('shiplog init', () => {
       expect(certificateOf('node2').validFromDate.getTime()).to.be.below(Date.now() - 12 * 3_600_000);
     });
 
-    it('uses one bucket as arbiter and archive, and copies only the chosen key and certificates', async () => {
+    it('uses one bucket as arbiter and archive, and copies only the chosen key and certificates', async function () {
+      requires(this, 'openssl');
       const ca = new TestCa(folder.scratch);
       const caWithKey = folder.userFile(
         'both.pem',
@@ -200,8 +199,8 @@ describe('shiplog init', () => {
       });
     }
 
-    it('copies a secret whole that seems to end in a comment (slow)', async () => {
-      const text = '[default]\naws_access_key_id = id\naws_secret_access_key = one #two\n';
+    it('copies a quoted secret whole that seems to end in a comment (slow)', async () => {
+      const text = '[default]\naws_access_key_id = id\naws_secret_access_key = "one #two"\n';
       await folder.init(
         ...PAIR,
         '--bucket',
@@ -212,7 +211,8 @@ describe('shiplog init', () => {
       expect(folder.read('node1/aws-credentials')).to.equal(text);
     });
 
-    it('copies the files for etcd, and lets install.sh install each of them (slow)', async () => {
+    it('copies the files for etcd, and lets install.sh install each of them (slow)', async function () {
+      requires(this, 'openssl');
       const ca = new TestCa(folder.scratch);
       const { certFile, keyFile } = ca.issue('client');
       folder.variables = { ...BUCKET_KEY, AWS_CA_BUNDLE: ca.certFile };
@@ -317,12 +317,10 @@ describe('shiplog init', () => {
       expect(folder.files()).to.deep.equal(before);
     });
 
-    it('leaves nothing behind if openssl is missing', async () => {
+    it('needs no other program', async () => {
       folder.variables = { PATH: folder.scratch };
-      expect(await refusalOf(...PAIR, MANUAL)).to.include(
-        'openssl, which makes the certificates, is not on the PATH',
-      );
-      expect(readdirSync(folder.scratch)).to.deep.equal([]);
+      await folder.init(...PAIR, MANUAL);
+      await expectValid('node1');
     });
 
     it("does not take the user's own key from ~/.aws", async () => {
@@ -467,6 +465,32 @@ describe('shiplog init', () => {
       expect(changedSince(before)).to.have.members(['node1/node1.pem', 'node2/node2.pem']);
       expect(daysLeftOf('node1')).to.equal(500);
       await expectValid('node1');
+    });
+
+    for (const kind of ['ec -pkeyopt ec_paramgen_curve:P-256', 'rsa:2048']) {
+      it(`renews with a CA that openssl has made with -newkey ${kind}`, async function () {
+        requires(this, 'openssl');
+        const request = `req -x509 -newkey ${kind} -nodes -days 30 -keyout ca.key -out ca.pem -config config`;
+        const config = [
+          '[req]\ndistinguished_name = name\nx509_extensions = ca\n[name]\n[ca]',
+          'basicConstraints = critical, CA:TRUE\nsubjectKeyIdentifier = 01:02:03\n',
+        ];
+        writeFileSync(folder.path('config'), config.join('\n'));
+        execFileSync('openssl', [...request.split(' '), '-subj', '/O=Shop, Inc./CN=CA 1'], {
+          cwd: folder.path(),
+          stdio: 'ignore',
+        });
+        await folder.init('--renew');
+        const ca = new X509Certificate(folder.read('ca.pem'));
+        expect(certificateOf('node1').checkIssued(ca)).to.equal(true);
+        expect(certificateOf('node1').verify(ca.publicKey)).to.equal(true);
+      });
+    }
+
+    it('names a key that is damaged, and keeps its certificate', async () => {
+      writeFileSync(folder.path('node1/node1.key'), 'damaged');
+      expect(await refusalOf('--renew', 'node1')).to.match(/can't certify the key in \S+node1\.key/);
+      expect(changedSince(before)).to.deep.equal(['node1/node1.key']);
     });
 
     it("keeps the scopes' URNs in the folder of an earlier release, whose nodes know no other form", async () => {

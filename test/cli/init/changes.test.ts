@@ -4,16 +4,12 @@ import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { rejectionOf } from '../../env/rejection.ts';
 import { freePort } from '../../support/free-port.ts';
-import { requires } from '../../support/requires.ts';
 import { fakePackage } from './fake-package.ts';
 import { InitFolder } from './init-folder.ts';
 
 describe("shiplog init, when it changes a cluster's folder (slow)", () => {
   let folder: InitFolder;
 
-  before(function () {
-    requires(this, 'openssl');
-  });
   beforeEach(() => {
     folder = new InitFolder();
   });

@@ -14,8 +14,7 @@ describe('shiplog init --restore', () => {
   let folder: InitFolder;
   const positions: string[] = [];
 
-  before(async function () {
-    requires(this, 'openssl');
+  before(async () => {
     // `init` refuses an archive in /tmp, which the systemd unit hides.
     archive = mkdtempSync('/dev/shm/shiplog-archive-');
     cluster = await TestCluster.create();

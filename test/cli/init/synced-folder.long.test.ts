@@ -9,7 +9,7 @@ describe('shiplog init, under strace', () => {
   let folder: InitFolder;
 
   before(function () {
-    requires(this, 'strace', 'openssl');
+    requires(this, 'strace');
     folder = new InitFolder();
   });
   after(() => folder?.remove());

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { freePort } from '../../support/free-port.ts';
-import { requires } from '../../support/requires.ts';
 import { shiplog, spawnShiplog } from '../shiplog-process.ts';
 import { InitFolder } from './init-folder.ts';
 
@@ -11,9 +10,6 @@ describe('a pair with a witness, as `shiplog init` writes it', () => {
   let folder: InitFolder;
   const running = new Set<ChildProcess>();
 
-  before(function () {
-    requires(this, 'openssl');
-  });
   beforeEach(() => {
     folder = new InitFolder();
   });

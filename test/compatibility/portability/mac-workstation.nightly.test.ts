@@ -4,7 +4,6 @@
  * - Shiplog's scripts see `darwin` and `arm64` in `process`, and `uname` agrees. npm and the compiler do not, because
  *   their binaries have to run here.
  * - `tar` is BSD's.
- * - `openssl` does not know `rand_serial`, as LibreSSL 3.3 doesn't.
  *
  * The Mac's own Node.js is fetched, but can't run here. So the steps go on with the user's.
  */
@@ -27,7 +26,6 @@ const PROGRAMS = {
   node: `exec '${process.execPath}' "$@"`,
   uname: 'echo Darwin arm64',
   tar: 'exec bsdtar "$@"',
-  openssl: '[ ! -e config ] || sed -i /rand_serial/d config; exec /usr/bin/openssl "$@"',
 };
 
 describe("the README's steps for production on an imitated Mac", function () {
@@ -36,7 +34,7 @@ describe("the README's steps for production on an imitated Mac", function () {
   let checkout: string;
 
   before(function () {
-    requires(this, 'linux', 'bsdtar', 'openssl');
+    requires(this, 'linux', 'bsdtar');
     directory = fs.mkdtempSync(join(tmpdir(), 'shiplog-mac-'));
     checkout = join(directory, 'my checkout');
     const isSource = (path: string): boolean =>
