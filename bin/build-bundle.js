@@ -24,6 +24,7 @@ const ROOT = resolve(import.meta.dirname, '..');
 const MISSING_LICENSES = {
   'node_modules/@aws-sdk/credential-provider-http': 'node_modules/@aws-sdk/core/LICENSE',
   'node_modules/@aws-sdk/nested-clients': 'node_modules/@aws-sdk/core/LICENSE',
+  'node_modules/@nodable/entities': 'node_modules/fast-xml-parser/LICENSE',
   'node_modules/koa-compose': 'bin/licenses/koa-compose.txt',
 };
 

@@ -1,6 +1,6 @@
 /**
- * Signs the requests to one store, and learns from its refusals: what time the store has, and which reading
- * of an ambiguous secret it knows. A refused request has had no effect, so it is safe to send again.
+ * Signs the requests to one store, and learns from its refusals what time the store has. A refused request has
+ * had no effect, so it is safe to send again.
  */
 import type { WholeResponse } from '../env/network/whole-response.ts';
 import type { Clock } from '../env/time/clock.ts';
@@ -16,34 +16,14 @@ export class AdaptiveSigner {
   readonly #clock: Clock;
   readonly #region: string;
   #storeAheadMs = 0;
-  #acceptedSecret: string | undefined;
 
   constructor(clock: Clock, region: string) {
     this.#clock = clock;
     this.#region = region;
   }
 
-  /** Calls `send` with signed headers, and again if the response shows that another signature may pass. */
+  /** Calls `send` with signed headers, and again if the response shows that the clocks differ. */
   async send(request: UnsignedRequest, credentials: S3Credentials, send: Send): Promise<WholeResponse> {
-    const { secretAccessKey, verbatimSecret } = credentials;
-    if (verbatimSecret === undefined) return this.#sendInTime(request, credentials, send);
-    const [first, second] =
-      this.#acceptedSecret === verbatimSecret
-        ? [verbatimSecret, secretAccessKey]
-        : [secretAccessKey, verbatimSecret];
-    const response = await this.#sendInTime(request, { ...credentials, secretAccessKey: first }, send);
-    if (response.status !== 403) return response;
-    const other = await this.#sendInTime(request, { ...credentials, secretAccessKey: second }, send);
-    if (other.status === 403) return response.body.includes('SignatureDoesNotMatch') ? other : response;
-    this.#acceptedSecret = second;
-    return other;
-  }
-
-  async #sendInTime(
-    request: UnsignedRequest,
-    credentials: S3Credentials,
-    send: Send,
-  ): Promise<WholeResponse> {
     const sendAt = (wallMs: number): Promise<WholeResponse> =>
       send(signedHeaders(request, { credentials, region: this.#region, wallMs }));
     const signedMs = this.#clock.wallMs() + this.#storeAheadMs;

@@ -1,4 +1,8 @@
-/** Reads one profile of an AWS credentials file. No message quotes a value. */
+/**
+ * Reads one profile of an AWS credentials file. No message quotes a value.
+ *
+ * AWS's own loader misreads such files: it keeps quotation marks, cuts `"a #b"`, and needs the line `[default]`.
+ */
 import { ShiplogError } from '../base/errors.ts';
 import { contentLines } from '../base/typed-text.ts';
 
@@ -10,13 +14,6 @@ const COMMENT = /\s[#;].*/;
 /** Settings above the first heading are kept under this name. */
 const NO_SECTION = '';
 
-export interface Setting {
-  /** The value has no quotation marks around it, and no comment. */
-  readonly value: string;
-  /** This is all that follows the equals sign. */
-  readonly verbatim: string;
-}
-
 /**
  * Returns the settings of a profile, with names in upper case. Settings without a heading stand in for a
  * missing `[default]`.
@@ -25,7 +22,7 @@ export interface Setting {
 export function profileIn(
   { path, text }: { readonly path: string; readonly text: string },
   profile: string,
-): ReadonlyMap<string, Setting> {
+): ReadonlyMap<string, string> {
   const sections = sectionsOf(text);
   const settings =
     sections.get(profile) ??
@@ -49,17 +46,16 @@ export function formatSetting(value: string): string {
   return value.includes('"') ? `'${value}'` : `"${value}"`;
 }
 
-function sectionsOf(content: string): ReadonlyMap<string, ReadonlyMap<string, Setting>> {
-  const sections = new Map<string, Map<string, Setting>>();
+function sectionsOf(content: string): ReadonlyMap<string, ReadonlyMap<string, string>> {
+  const sections = new Map<string, Map<string, string>>();
   let section = NO_SECTION;
   for (const { text } of contentLines(content)) {
     section = SECTION.exec(text)?.[1] ?? section;
     const setting = SETTING.exec(text);
     if (setting === null) continue;
-    const settings = sections.get(section) ?? new Map<string, Setting>();
-    const verbatim = setting[2]!;
-    const value = valueOf(verbatim);
-    if (value !== '') settings.set(setting[1]!.toUpperCase(), { value, verbatim });
+    const settings = sections.get(section) ?? new Map<string, string>();
+    const value = valueOf(setting[2]!);
+    if (value !== '') settings.set(setting[1]!.toUpperCase(), value);
     sections.set(section, settings);
   }
   return sections;

@@ -1,5 +1,6 @@
 /** Reads and writes the objects of one bucket, at Amazon S3 or a compatible store. */
 import { createHash } from 'node:crypto';
+import { stringify } from 'node:querystring';
 import { KIB, MIB } from '../base/limits.ts';
 import { type Transport, type TransportRequest, readBody } from '../env/network/transport.ts';
 import { type WholeResponse, quoteService } from '../env/network/whole-response.ts';
@@ -7,9 +8,9 @@ import { type Clock, nextTurn } from '../env/time/clock.ts';
 import { TimeLimit } from '../env/time/time-limit.ts';
 import { AdaptiveSigner, isRefusal } from './adaptive-signer.ts';
 import type { S3CredentialSource, S3Credentials } from './s3-credentials.ts';
-import { type S3ListingPage, parseListingPage, parseVersionIds } from './s3-listing.ts';
 import { type S3Location, endpointOf, requestPathOf } from './s3-location.ts';
-import { type UnsignedRequest, canonicalQuery } from './s3-signature.ts';
+import type { UnsignedRequest } from './s3-signature.ts';
+import { type S3ListingPage, parseError, parseListingPage, parseVersionIds } from './s3-xml.ts';
 
 export interface S3BucketOptions {
   readonly clock: Clock;
@@ -40,7 +41,8 @@ export class S3Error extends Error {
   }
 }
 
-interface BucketRequest extends Omit<UnsignedRequest, 'path'> {
+interface BucketRequest extends Omit<UnsignedRequest, 'target'> {
+  readonly query?: string;
   readonly body?: Uint8Array;
 }
 
@@ -50,6 +52,10 @@ const SILENCE_MS_MAX = 30_000;
 const UPLOAD_BYTES_PER_S_MIN = 64 * KIB;
 /** The event loop gets a turn after each piece of a body has been hashed. */
 const HASHED_PIECE_BYTES = 1 * MIB;
+const HINTS = new Map([
+  ['RequestTimeTooSkewed', "set this machine's clock"],
+  ['SignatureDoesNotMatch', 'check the secret key; in a file, one with " #" or " ;" needs quotation marks'],
+]);
 
 /** Keys are not escaped, so they may only have the characters that `parseS3Url` allows in a path. */
 export class S3Bucket {
@@ -108,13 +114,13 @@ export class S3Bucket {
    * @throws S3Error or TransportError.
    */
   async deleteVersions(key: string, signal: AbortSignal): Promise<void> {
-    const query = canonicalQuery({ versions: '', prefix: key });
+    const query = stringify({ prefix: key, versions: '' });
     const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
     const ids = parseVersionIds(body.toString(), key);
     if (typeof ids === 'string') throw this.#unlikeS3(ids);
     // The newest version goes last, so that an interruption does not bring an older one back.
     for (const versionId of ids.toReversed()) {
-      await this.#delete(key, { query: canonicalQuery({ versionId }) }, signal);
+      await this.#delete(key, { query: stringify({ versionId }) }, signal);
     }
   }
 
@@ -123,10 +129,10 @@ export class S3Bucket {
    * @throws S3Error or TransportError.
    */
   async listPage(prefix: string, token: string | undefined, signal: AbortSignal): Promise<S3ListingPage> {
-    const query = canonicalQuery({
+    const query = stringify({
+      ...(token !== undefined && { 'continuation-token': token }),
       'list-type': '2',
       prefix,
-      ...(token !== undefined && { 'continuation-token': token }),
     });
     const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
     const page = parseListingPage(body.toString());
@@ -158,14 +164,15 @@ export class S3Bucket {
     const { method, query, headers, body } = request;
     const credentials = await this.#options.credentials();
     const path = requestPathOf(this.#options.location, key);
-    const unsigned = { ...request, path, headers: { ...headers, host: new URL(this.#origin).host } };
+    const target = query === undefined ? path : `${path}?${query}`;
+    const unsigned = { ...request, target, headers: { ...headers, host: new URL(this.#origin).host } };
     // If a condition fails, MinIO closes the connection without saying so. The next request on it would fail.
     const isConditional = 'if-match' in headers || 'if-none-match' in headers;
     const response = await this.#signer.send(unsigned, credentials, (signed) =>
       this.#exchange(
         {
           method,
-          target: query === undefined ? path : `${path}?${query}`,
+          target,
           headers: isConditional ? { ...signed, connection: 'close' } : signed,
           ...(body !== undefined && { body }),
         },
@@ -224,17 +231,15 @@ async function* restarting(limit: TimeLimit, chunks: AsyncIterable<Uint8Array>):
 /** Only the code and the message are taken from the response. Its other fields may repeat the credentials. */
 function errorOf(request: string, response: WholeResponse, credentials: S3Credentials): S3Error {
   const { status, headers, body } = response;
-  const { accessKeyId, secretAccessKey, verbatimSecret, sessionToken, renewalFailure } = credentials;
-  const xml = body.toString();
-  const code = /<Code>([\w.]{1,64})<\/Code>/.exec(xml)?.[1];
+  const { accessKeyId, secretAccessKey, sessionToken, renewalFailure } = credentials;
+  const { Code: code, Message: message = '' } = parseError(body.toString()) ?? {};
   if (code === undefined) {
     return new S3Error(`${request}: status ${status} without an error of S3`, status, code);
   }
-  const message = /<Message>([^<]*)</.exec(xml)?.[1] ?? '';
   const region = status === 301 || status === 400 ? headers['x-amz-bucket-region'] : undefined;
   const words = region === undefined ? message : `${message} (the bucket's region is ${region})`;
-  const quoted = quoteService(words, [accessKeyId, verbatimSecret, secretAccessKey, sessionToken]);
-  const hint = code === 'RequestTimeTooSkewed' ? "set this machine's clock" : renewalFailure;
+  const quoted = quoteService(words, [accessKeyId, secretAccessKey, sessionToken]);
+  const hint = HINTS.get(code) ?? renewalFailure;
   const ending = hint !== undefined && isRefusal(response) ? ` (${hint})` : '';
   return new S3Error(`${request}: ${status} ${code}: ${quoted}${ending}`, status, code);
 }

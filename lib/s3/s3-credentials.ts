@@ -10,11 +10,6 @@ export interface S3Credentials {
   readonly secretAccessKey: string;
   /** Only temporary credentials have a session token. */
   readonly sessionToken: string | undefined;
-  /**
-   * A file's secret together with what looks like a comment or quotation marks. Only the store can tell
-   * whether those belong to the secret.
-   */
-  readonly verbatimSecret?: string;
   /** This says why the key of a role could not be renewed. */
   readonly renewalFailure?: string | undefined;
 }
@@ -45,10 +40,7 @@ export async function findS3Credentials(
   const profile = variable(variables, 'AWS_PROFILE') ?? 'default';
   return async () => {
     const settings = profileIn({ path: file.path, text: await file.read() }, profile);
-    const place = `${file.path}: the section [${profile}]`;
-    const credentials = credentialsOf(place, (name) => settings.get(name)?.value);
-    const { value, verbatim } = settings.get('AWS_SECRET_ACCESS_KEY')!;
-    return verbatim === value ? credentials : { ...credentials, verbatimSecret: verbatim };
+    return credentialsOf(`${file.path}: the section [${profile}]`, (name) => settings.get(name));
   };
 }
 

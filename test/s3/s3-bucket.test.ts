@@ -12,6 +12,8 @@ import { rejectionOf } from '../env/rejection.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { MemoryDisk } from '../support/memory-disk.ts';
 
+const REFUSAL = '<Error><Code>SignatureDoesNotMatch</Code></Error>';
+
 describe('a bucket', () => {
   let clock: FakeClock;
   let urls: string[];
@@ -30,7 +32,7 @@ describe('a bucket', () => {
       const wallMs = clock.wallMs() + store.aheadMs;
       const credentials = { accessKeyId: 'id', secretAccessKey: store.secret, sessionToken: undefined };
       const { authorization } = signedHeaders(
-        { method, path: target, headers: { host: new URL(origin).host } },
+        { method, target, headers: { host: new URL(origin).host } },
         { credentials, region: 'us-east-1', wallMs },
       );
       const readStatus = headers['authorization'] === authorization ? 200 : 403;
@@ -38,7 +40,7 @@ describe('a bucket', () => {
       return {
         status: method === 'PUT' ? writeStatus : readStatus,
         headers: { etag: '"1"', date: new Date(wallMs).toUTCString() },
-        body: bodyOf(Buffer.alloc(0)),
+        body: bodyOf(Buffer.from(readStatus === 403 ? REFUSAL : '')),
       };
     },
     close: async () => {},
@@ -77,7 +79,6 @@ describe('a bucket', () => {
   for (const [lesson, change] of Object.entries({
     'that the clock is ahead': { aheadMs: -1_200_000 },
     'that the clock is behind': { aheadMs: 1_200_000 },
-    'that a seeming comment belongs to the secret': { secret: 'one #two ;three' },
   })) {
     it(`learns from one refusal ${lesson}, and when that ends`, async () => {
       const bucket = await open();
@@ -89,10 +90,11 @@ describe('a bucket', () => {
     });
   }
 
-  it('fails if no reading of the secret is right', async () => {
-    store.secret = 'other';
-    expect(await rejectionOf((await open()).get('k', NO_ABORT))).to.include({ status: 403 });
-    expect(urls).to.have.length(2);
+  it('says how to write a secret that seems to end in a comment', async () => {
+    store.secret = 'one #two ;three';
+    const { message } = await rejectionOf((await open()).get('k', NO_ABORT));
+    expect(message).to.include('403 SignatureDoesNotMatch').and.include('needs quotation marks');
+    expect(urls).to.have.length(1);
   });
 
   it('waits as an arbiter until a key can be written again, but not for ever', async () => {

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { signedHeaders } from '../../lib/s3/s3-signature.ts';
 
-/** The request "GET Object" among the examples in Amazon's description of the signature. */
+/** The request "Get Bucket (List Objects)" among the examples in Amazon's description of the signature. */
 const REQUEST = {
   method: 'GET',
-  path: '/test.txt',
-  headers: { range: 'bytes=0-9', host: 'examplebucket.s3.amazonaws.com' },
+  target: '/?max-keys=2&prefix=J',
+  headers: { host: 'examplebucket.s3.amazonaws.com' },
 };
 const SIGNER = {
   credentials: {
@@ -21,8 +21,8 @@ describe('the signature for S3', () => {
   it("equals that of Amazon's example", () => {
     expect(signedHeaders(REQUEST, SIGNER)['authorization']).to.equal(
       'AWS4-HMAC-SHA256 Credential=example/20130524/us-east-1/s3/aws4_request, ' +
-        'SignedHeaders=host;range;x-amz-content-sha256;x-amz-date, ' +
-        'Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41',
+        'SignedHeaders=host;x-amz-content-sha256;x-amz-date, ' +
+        'Signature=34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7',
     );
   });
 

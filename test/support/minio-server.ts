@@ -57,14 +57,12 @@ export class MinioServer {
     return (await this.send(method, path)).status;
   }
 
-  /** Sends a signed request. A query in the target must be in its canonical form. */
+  /** Sends a signed request. */
   async send(method: string, target: string, body?: string): Promise<{ status: number; text: string }> {
-    const [path = '', query = ''] = target.split('?');
     const headers = signedHeaders(
       {
         method,
-        path,
-        query,
+        target,
         headers: { host: new URL(this.origin).host },
         bodySha256: hash('sha256', body ?? ''),
       },

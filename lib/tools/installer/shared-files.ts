@@ -135,11 +135,11 @@ async function bucketCredentials(
   }
   if (file === undefined) terminal.note("The nodes get the bucket's key from this shell's AWS variables.");
   const readKey = await findS3Credentials(environment.disk, variables, file);
-  const { accessKeyId, secretAccessKey, verbatimSecret, sessionToken } = await readKey();
+  const { accessKeyId, secretAccessKey, sessionToken } = await readKey();
   const lines = [
     '[default]',
     `aws_access_key_id = ${formatSetting(accessKeyId)}`,
-    `aws_secret_access_key = ${verbatimSecret ?? formatSetting(secretAccessKey)}`,
+    `aws_secret_access_key = ${formatSetting(secretAccessKey)}`,
   ];
   if (sessionToken !== undefined) {
     lines.push(`aws_session_token = ${sessionToken}`);

@@ -66,7 +66,7 @@ describe('an archive in an odd bucket', () => {
     );
     expect(await namesIn(store)).to.deep.equal(['a', 'b']);
     expect(requests[1]!.target).to.equal(
-      '/bucket?continuation-token=1%2F%2B%3D%26%27A&list-type=2&prefix=shop%2F',
+      "/bucket?continuation-token=1%2F%2B%3D%26'A&list-type=2&prefix=shop%2F",
     );
     expect(queryOf(requests[2]!.target).get('continuation-token')).to.equal('second');
   });
