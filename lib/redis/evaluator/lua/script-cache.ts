@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { LruCache } from '../../../base/lru-cache.ts';
+import { LRUCache } from 'lru-cache';
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Argv } from '../resp/argv.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
@@ -22,13 +22,13 @@ export function isEval(argv: Argv): boolean {
 /** An LRU cache of scripts by SHA-1. After an eviction, clients get NOSCRIPT and send the script again. */
 export class ScriptCache {
   /** Keyed by the owner, followed by the SHA-1. */
-  readonly #sources = new LruCache<string, Bytes>(
-    () => COMMAND_LIMITS.cachedScriptBytesMax,
-    (source, name) => {
+  readonly #sources = new LRUCache<string, Bytes>({
+    maxSize: COMMAND_LIMITS.cachedScriptBytesMax,
+    dispose: (source, name) => {
       this.#undeclaring.delete(name);
       this.#shas.delete(source);
     },
-  );
+  });
   /** The SHA-1 of each cached source, to avoid hashing it again. */
   readonly #shas = new Map<Bytes, string>();
   /** The SHA-1s of the cached scripts that have written to a key that was not in their KEYS. */
@@ -47,7 +47,7 @@ export class ScriptCache {
     if (this.get(sha, owner) !== undefined) return sha;
     // The source is a slice of the connection's input, and would keep all of it in memory.
     const copy = Buffer.from(source, 'latin1').toString('latin1');
-    this.#sources.set(owner + sha, copy, source.length + ENTRY_BYTES);
+    this.#sources.set(owner + sha, copy, { size: source.length + ENTRY_BYTES });
     this.#shas.set(copy, sha);
     return sha;
   }

@@ -1,6 +1,6 @@
 /** Lets commands in a worker thread fetch rows and pages from the main thread on demand, while they run. */
 import { KIB } from '../../../base/limits.ts';
-import type { LruCache } from '../../../base/lru-cache.ts';
+import type { LRUCache } from 'lru-cache';
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Rows, StoredItem } from '../view/view.ts';
@@ -35,7 +35,7 @@ export class FetchedRows {
   readonly rows: Rows;
   readonly #items: Items;
   readonly #pages: Map<string, Bytes | undefined>;
-  readonly #writtenPages: LruCache<string, Bytes>;
+  readonly #writtenPages: LRUCache<string, Bytes>;
   readonly #waitForAnswer: (miss: Miss) => Fetched;
   #mayAsk = true;
 
@@ -49,7 +49,7 @@ export class FetchedRows {
     given: ScriptRequest['rows'],
     waitsMax: number,
     items: Items,
-    writtenPages: LruCache<string, Bytes>,
+    writtenPages: LRUCache<string, Bytes>,
     waitForAnswer: (miss: Miss) => Fetched,
   ) {
     given.items.forEach((item, key) =>
@@ -107,7 +107,7 @@ export class FetchedRows {
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {
       item?.pages?.forEach((page, id) =>
-        this.#writtenPages.set(this.#nameOf(key, id), page, page.length + KIB),
+        this.#writtenPages.set(this.#nameOf(key, id), page, { size: page.length + KIB }),
       );
     }
   }

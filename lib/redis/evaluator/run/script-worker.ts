@@ -3,7 +3,7 @@ import { flushCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../../../base/errors.ts';
 import { KIB, MIB } from '../../../base/limits.ts';
-import { LruCache } from '../../../base/lru-cache.ts';
+import { LRUCache } from 'lru-cache';
 import {
   type Bytes,
   type Reply,
@@ -28,7 +28,7 @@ const WRITTEN_PAGE_BYTES_MAX = 4 * MIB;
 const port = parentPort!;
 const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua, scoreCacheSizes } = workerData as WorkerData;
 const scoreCache = new ScoreCache(scoreCacheSizes);
-const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
+const writtenPages = new LRUCache<string, Bytes>({ maxSize: WRITTEN_PAGE_BYTES_MAX });
 const scripts = new ReceivedScripts();
 /** The rows of the latest bulk script, by `BulkRequest.id`. Fetching them again for a rerun is slow. */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();

@@ -1,9 +1,9 @@
-import { LruCache } from '../../../base/lru-cache.ts';
 import type { CollectionType } from '../../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { type Index, decodeIndex } from './page-refs.ts';
 import type { Decoder } from './member-map.ts';
 import { type Members, decodeMembers, typeOf } from './stored-value.ts';
+import { BoundedCache } from './bounded-cache.ts';
 
 /** The estimated memory overhead of a decoded value, and of each member or index entry in it. */
 const OVERHEAD_BYTES = 200;
@@ -15,11 +15,11 @@ const VALUE_SHARE_MAX = 1 / 8;
  * callers share the decoded objects, so only read-only commands may use this decoder.
  */
 export class DecodeCache implements Decoder {
-  readonly #decoded: LruCache<Bytes, Members | Index>;
+  readonly #decoded: BoundedCache<Bytes, Members | Index>;
   readonly #bytesMax: () => number;
 
   constructor(bytesMax: () => number) {
-    this.#decoded = new LruCache(bytesMax);
+    this.#decoded = new BoundedCache(bytesMax);
     this.#bytesMax = bytesMax;
   }
 
@@ -42,6 +42,6 @@ export class DecodeCache implements Decoder {
 
   #keep(stored: Bytes, decoded: Members | Index, itemCount: number): void {
     const bytes = 2 * stored.length + (1 + itemCount) * OVERHEAD_BYTES;
-    if (bytes <= VALUE_SHARE_MAX * this.#bytesMax()) this.#decoded.set(stored, decoded, bytes);
+    if (bytes <= VALUE_SHARE_MAX * this.#bytesMax()) this.#decoded.add(stored, decoded, bytes);
   }
 }

@@ -6,10 +6,10 @@
  * they are cached separately, where names can't evict them. From the scores, a query such as ZRANGE can tell
  * which pages contain its result, and decodes only those.
  */
-import { LruCache } from '../../../base/lru-cache.ts';
 import type { MemberLine } from './member-lines.ts';
 import type { Index, PageRef } from './page-refs.ts';
 import { type Scored, SortedRun } from './sorted-run.ts';
+import { BoundedCache } from './bounded-cache.ts';
 
 export interface LeafScores {
   /** The scores of the leaf's members, in ascending order. */
@@ -43,17 +43,17 @@ const OVERHEAD_BYTES = 400;
 const LINE_BYTES = 250;
 
 export class ScoreCache {
-  readonly #indexes: LruCache<string, Index>;
-  readonly #lines: LruCache<string, readonly MemberLine[]>;
-  readonly #scores: LruCache<string, LeafScores>;
-  readonly #runs: LruCache<string, { readonly owner: string; readonly run: SortedRun }>;
+  readonly #indexes: BoundedCache<string, Index>;
+  readonly #lines: BoundedCache<string, readonly MemberLine[]>;
+  readonly #scores: BoundedCache<string, LeafScores>;
+  readonly #runs: BoundedCache<string, { readonly owner: string; readonly run: SortedRun }>;
 
   constructor({ indexBytes, scoreBytes, nameBytes, lineBytes = 0 }: ScoreCacheSizes) {
-    this.#indexes = new LruCache(() => indexBytes);
-    this.#lines = new LruCache(() => lineBytes);
-    this.#runs = new LruCache(() => nameBytes);
+    this.#indexes = new BoundedCache(() => indexBytes);
+    this.#lines = new BoundedCache(() => lineBytes);
+    this.#runs = new BoundedCache(() => nameBytes);
     // A leaf's run shares its array of scores, so freeing that array takes evicting both.
-    this.#scores = new LruCache(
+    this.#scores = new BoundedCache(
       () => scoreBytes,
       (_, id) => this.#runs.delete(id),
     );
@@ -64,7 +64,7 @@ export class ScoreCache {
   }
 
   addIndex(id: string, index: Index): void {
-    this.#indexes.set(id, index, index.refs.length * OVERHEAD_BYTES);
+    this.#indexes.add(id, index, index.refs.length * OVERHEAD_BYTES);
   }
 
   /** Returns the encoded members of a leaf page, if this thread has written the page recently. */
@@ -73,7 +73,7 @@ export class ScoreCache {
   }
 
   addLines({ id, bytes }: PageRef, lines: readonly MemberLine[]): void {
-    this.#lines.set(id, lines, 2 * bytes + lines.length * LINE_BYTES);
+    this.#lines.add(id, lines, 2 * bytes + lines.length * LINE_BYTES);
   }
 
   scoresOf(id: string): LeafScores | undefined {
@@ -91,9 +91,9 @@ export class ScoreCache {
 
   addLeaf(id: string, owner: string, { scores, lowest, highest, run }: SortedLeaf): void {
     const scoreBytes = scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES;
-    this.#scores.set(id, { scores, lowest, highest }, scoreBytes);
+    this.#scores.add(id, { scores, lowest, highest }, scoreBytes);
     // Copy the key, which may be a slice of a connection's input.
-    this.#runs.set(
+    this.#runs.add(
       id,
       { owner: Buffer.from(owner).toString(), run },
       run.nameBytes + owner.length + OVERHEAD_BYTES,

@@ -1,5 +1,5 @@
-import { LruCache } from '../../../base/lru-cache.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
+import { BoundedCache } from '../../evaluator/stored/bounded-cache.ts';
 
 /** An entry costs about this much memory on top of its page. */
 const ENTRY_BYTES = 128;
@@ -12,11 +12,11 @@ const REPLACED_PAGES_MAX = 256;
  * An LRU cache of collection pages. A page's id is the hash of its content, so entries never become stale.
  */
 export class PageCache {
-  readonly #pages: LruCache<string, Bytes>;
+  readonly #pages: BoundedCache<string, Bytes>;
   readonly #replacedIds: string[] = [];
 
   constructor(bytesMax: () => number) {
-    this.#pages = new LruCache(bytesMax);
+    this.#pages = new BoundedCache(bytesMax);
   }
 
   get(id: string): Bytes | undefined {
@@ -24,7 +24,7 @@ export class PageCache {
   }
 
   add(id: string, value: Bytes): void {
-    this.#pages.set(id, value, value.length + ENTRY_BYTES);
+    this.#pages.add(id, value, value.length + ENTRY_BYTES);
   }
 
   /** Queues the pages that a write has replaced for eviction, so that they don't fill the cache. */

@@ -7,7 +7,7 @@
  * stored, and does not wait at all if the last attempt failed.
  */
 import { hash } from 'node:crypto';
-import { LruCache } from '../../../base/lru-cache.ts';
+import { LRUCache } from 'lru-cache';
 import { type CallOptions, isShiplogError } from '../../../client/index.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
@@ -37,7 +37,7 @@ export class ScanCursors {
   readonly prefix: string;
   readonly #dependencies: ScanCursorsDependencies;
   /** This gateway's latest cursors. Each has the size 1, so the limit is a count. */
-  readonly #recent = new LruCache<string, ScanPoint>(() => GATEWAY_LIMITS.cursorsMax);
+  readonly #recent = new LRUCache<string, ScanPoint>({ max: GATEWAY_LIMITS.cursorsMax });
   /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;
 
@@ -49,7 +49,7 @@ export class ScanCursors {
   async cursorOf(point: ScanPoint): Promise<string> {
     const value = `${point.isHashed ? 'hashed' : 'ordinary'} ${point.after}`;
     const cursor = String(1 + (hash('sha256', value, 'buffer').readUIntBE(0, 6) % CURSOR_MAX));
-    this.#recent.set(cursor, point, 1);
+    this.#recent.set(cursor, point);
     const storing = this.#store(cursor, value);
     if (this.#canStore) {
       const late = sleep(this.#dependencies.clock, STORE_WAIT_MS).then(() => false);

@@ -6,7 +6,7 @@
  * to the main thread. So this class remembers the suffixes of each script's last run. A wrong prediction
  * costs one read, and changes no reply.
  */
-import { LruCache } from '../../../base/lru-cache.ts';
+import { LRUCache } from 'lru-cache';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -23,9 +23,9 @@ const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
 
 export class DerivedKeys {
-  readonly #bySource = new LruCache<Bytes, readonly Derivation[]>(
-    () => COMMAND_LIMITS.cachedScriptBytesMax / 4,
-  );
+  readonly #bySource = new LRUCache<Bytes, readonly Derivation[]>({
+    maxSize: COMMAND_LIMITS.cachedScriptBytesMax / 4,
+  });
 
   /**
    * Each prediction is used once, and only a successful run renews it. Otherwise a predicted key that is too
@@ -55,7 +55,7 @@ export class DerivedKeys {
         }
       }
       const isUseful = derivations.length > 0 && derivations.length <= DERIVATIONS_MAX;
-      if (isUseful) this.#bySource.set(source, derivations, bytes);
+      if (isUseful) this.#bySource.set(source, derivations, { size: bytes });
     }
   }
 }

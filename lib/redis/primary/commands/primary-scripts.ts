@@ -3,7 +3,7 @@
  * within the limits, and which are temporarily banned for exceeding one. Gateways run banned scripts
  * themselves.
  */
-import { LruCache } from '../../../base/lru-cache.ts';
+import { LRUCache } from 'lru-cache';
 import type { Clock } from '../../../env/time/clock.ts';
 import { ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -27,7 +27,7 @@ export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
   /** Keyed by the access token's namespace, followed by the script's SHA-1. */
-  readonly #conducts = new LruCache<string, Conduct>(() => CONDUCTS_MAX);
+  readonly #conducts = new LRUCache<string, Conduct>({ max: CONDUCTS_MAX });
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -75,7 +75,7 @@ export class PrimaryScripts {
   }
 
   #note(name: string, conduct: Conduct): void {
-    this.#conducts.set(name, conduct, 1);
+    this.#conducts.set(name, conduct);
   }
 }
 
