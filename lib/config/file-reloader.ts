@@ -5,7 +5,7 @@
  * changes, so the file is also read after ten quiet seconds.
  *
  * An editor may save a file in several steps. So the reloader reads until it gets the same content twice in a
- * row.
+ * row. The watcher's `awaitWriteFinish` won't do: it lets the first and the periodic reads see half a file.
  */
 import { basename, dirname, resolve } from 'node:path';
 import { type FSWatcher, watch } from 'chokidar';

@@ -1,5 +1,6 @@
 import type { Writable } from 'node:stream';
 import { printable } from '../../env/observe/printable.ts';
+import { truncated } from './text-width.ts';
 
 const CLEAR_LINE = '\r\u001b[K';
 
@@ -20,7 +21,7 @@ export class ActivityLine {
     if (!this.isVisible) return;
     // A line that wraps could not be replaced.
     const width = (this.#stream.columns || Infinity) - 1;
-    this.#stream.write(`${CLEAR_LINE}${printable(text).slice(0, width)}`);
+    this.#stream.write(`${CLEAR_LINE}${truncated(printable(text), width)}`);
     this.#isShown = true;
   }
 

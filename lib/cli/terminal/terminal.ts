@@ -4,8 +4,8 @@
  */
 import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
-import pc from 'picocolors';
 import type { Clock } from '../../env/time/clock.ts';
+import { type Colors, colorsFor } from '../../env/observe/colors.ts';
 import { PRIORITY_PREFIXES, isJournal } from '../../env/observe/journal.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { ActivityLine } from './activity-line.ts';
@@ -13,6 +13,7 @@ import { newBar } from './drawing.ts';
 import { fittedTable } from './fitted-table.ts';
 import { printableJson } from './printable-json.ts';
 import { StepBar } from './step-bar.ts';
+import { truncated } from './text-width.ts';
 import { wrapLines, wrapParagraphs } from './word-wrap.ts';
 import { readableBytes, readableDuration } from '../../base/readable-units.ts';
 
@@ -23,8 +24,6 @@ export interface TerminalOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
 }
-
-type Colors = ReturnType<typeof pc.createColors>;
 
 /** A progress bar appears only after this delay, so that quick work shows none. */
 const BAR_AFTER_MS = 1_000;
@@ -42,14 +41,12 @@ export class Terminal {
   readonly #options: TerminalOptions;
 
   constructor(options: TerminalOptions) {
-    const wantsColors =
-      (options.environment['NO_COLOR'] ?? '') === '' && options.environment['TERM'] !== 'dumb';
     this.#options = options;
     this.isInteractive = options.stdout.isTTY === true;
     this.canRepaint = this.isInteractive && options.environment['TERM'] !== 'dumb';
     this.outputClosed = new Promise((resolve) => options.stdout.once('error', () => resolve()));
-    this.colors = pc.createColors(wantsColors && options.stderr.isTTY === true);
-    this.#resultColors = pc.createColors(wantsColors && this.isInteractive);
+    this.colors = colorsFor(options.stderr, options.environment);
+    this.#resultColors = colorsFor(options.stdout, options.environment);
   }
 
   /** Writes text or bytes to standard output unchanged. */
@@ -92,20 +89,9 @@ export class Terminal {
     return `${fittedTable(heading, plainRows, { width: this.#width, spare, emphasize: this.#resultColors.bold })}\n`;
   }
 
-  /**
-   * Truncates a line to the terminal's width. The width of the text is an estimate: every character at or
-   * above U+1100 counts as two columns, because many of those are double-width.
-   */
+  /** Truncates a line to the terminal's width. */
   fitted(line: string): string {
-    if (!this.isInteractive) return line;
-    let shown = '';
-    let left = this.#width;
-    for (const character of line) {
-      left -= character < '\u1100' ? 1 : 2;
-      if (left < 1) return `${shown}…`;
-      shown += character;
-    }
-    return line;
+    return this.isInteractive ? truncated(line, this.#width) : line;
   }
 
   get #width(): number {

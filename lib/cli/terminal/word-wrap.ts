@@ -1,5 +1,5 @@
 /** Breaks long lines of text at spaces. A shell command stays on one line, so that the user can copy it. */
-import { stripVTControlCharacters } from 'node:util';
+import { columnsOf } from './text-width.ts';
 
 /** Matches the name of a program, such as `curl`, that a message may tell the user to run. */
 const PROGRAM = /(?:(?:bin\/)?shiplog|bin\/promote|npm|curl|[jy]q|iconv|etcdctl|[a-z]*cat) /;
@@ -38,13 +38,4 @@ function wrapLine(line: string, width: number): string {
     }
   }
   return [...lines, current].join('\n');
-}
-
-/**
- * Returns the display width of text. Colour codes take no columns; East Asian characters and emoji take two.
- */
-function columnsOf(text: string): number {
-  let columns = 0;
-  for (const character of stripVTControlCharacters(text)) columns += character < '\u2e80' ? 1 : 2;
-  return columns;
 }

@@ -1,8 +1,8 @@
 /** The logger of one node. It writes human-readable lines or JSON lines, by default to standard error. */
 import { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
-import pc from 'picocolors';
 import winston from 'winston';
+import { type Colors, colorsFor } from './colors.ts';
 import { PRIORITY_PREFIXES } from './journal.ts';
 import type { LogFields, Logger } from './logger.ts';
 import { printable } from './printable.ts';
@@ -36,7 +36,7 @@ export interface NodeLogger {
 
 export function createLogger(options: LoggerOptions): NodeLogger {
   const destination = options.destination ?? process.stderr;
-  const lineOf = options.format === 'json' ? jsonLine : humanLine(wantsColor(destination));
+  const lineOf = options.format === 'json' ? jsonLine : humanLine(colorsFor(destination, process.env));
   const format = winston.format.printf((info) => {
     const entry = info as unknown as LogEntry;
     return options.isJournal === true ? PRIORITY_PREFIXES[entry.level] + lineOf(entry) : lineOf(entry);
@@ -118,8 +118,7 @@ function sinkInto(destination: Writable): Writable {
 const COLORS = { debug: 'gray', info: 'green', warn: 'yellow', error: 'red' } as const;
 
 /** Formats lines like `2026-05-01T12:00:00.000Z info  primary  the stream is open follower=replica`. */
-function humanLine(withColor: boolean): (entry: LogEntry) => string {
-  const colors = pc.createColors(withColor);
+function humanLine(colors: Colors): (entry: LogEntry) => string {
   return ({ level, message, timestamp, node, fields }) => {
     const head = [colors.dim(timestamp), colors[COLORS[level]](level.padEnd(5)), printable(node)].join(' ');
     const tail = presentFields(fields).map(
@@ -149,9 +148,4 @@ function presentFields(fields: LogFields): [string, string | number | boolean | 
   return Object.entries(fields).filter(
     (entry): entry is [string, string | number | boolean | null] => entry[1] !== undefined,
   );
-}
-
-/** For NO_COLOR, see no-color.org. */
-function wantsColor(destination: Writable): boolean {
-  return (destination as { isTTY?: boolean }).isTTY === true && (process.env['NO_COLOR'] ?? '') === '';
 }

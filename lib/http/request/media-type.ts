@@ -1,4 +1,7 @@
-/** Parses the `Content-Type` and `Accept` headers. */
+/**
+ * Parses the `Content-Type` and `Accept` headers of each GET and SET. `util.MIMEType` takes three times as long, and
+ * Koa's negotiator twice; the latter also finds no JSON in `Accept: application/json; charset=utf-8`.
+ */
 
 /** `essence` is `type/subtype` in lower case. A malformed header is no error, but matches no known type. */
 export function parseMediaType(header: string): {

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
+import { WriteStream } from 'node:tty';
 import { stripVTControlCharacters } from 'node:util';
 import { takeStopSignals } from '../../../lib/daemon/process/stop-signals.ts';
 import { readableBytes, readableDuration } from '../../../lib/base/readable-units.ts';
@@ -14,12 +15,12 @@ describe('Terminal', () => {
     const stream = (name: keyof typeof said) =>
       Object.assign(
         new PassThrough().on('data', (chunk) => (said[name] += String(chunk))),
-        { isTTY },
+        isTTY ? { isTTY, hasColors: (env: object) => WriteStream.prototype.hasColors(env) } : {},
       );
     const terminal = new Terminal({
       stdout: stream('stdout'),
       stderr: stream('stderr'),
-      environment: variables,
+      environment: { TERM: 'xterm', ...variables },
       clock: new RealClock(),
     });
     return { terminal, said };
@@ -38,7 +39,7 @@ describe('Terminal', () => {
   describe('with 30 columns', () => {
     function print(use: (terminal: Terminal) => void, isTTY = true): string {
       let said = '';
-      const stream = Object.assign(new PassThrough(), { isTTY, columns: 30 });
+      const stream = Object.assign(new PassThrough(), { isTTY, columns: 30, hasColors: () => isTTY });
       stream.on('data', (chunk) => (said += String(chunk)));
       use(new Terminal({ stdout: stream, stderr: stream, environment: {}, clock: new RealClock() }));
       return stripVTControlCharacters(said);
@@ -48,6 +49,15 @@ describe('Terminal', () => {
     it('wraps a message between words, and counts no colour codes', () => {
       const wrapped = print((terminal) => terminal.fail(message));
       expect(wrapped).to.equal('shiplog: none of these nodes\nis the primary, so writes fail\n');
+    });
+
+    it('cuts a line by its columns, and between whole characters', () => {
+      const fitted = (line: string): string => print((terminal) => terminal.write(terminal.fitted(line)));
+      for (const line of ['a'.repeat(30), '日'.repeat(15), 'ệ'.repeat(30), 'e\u0301'.repeat(30)]) {
+        expect(fitted(line)).to.equal(line);
+      }
+      expect(fitted('a'.repeat(31))).to.equal(`${'a'.repeat(29)}…`);
+      expect(fitted('🇩🇪'.repeat(16))).to.equal(`${'🇩🇪'.repeat(14)}…`);
     });
 
     it('leaves a message whole in a pipe', () => {

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { assert, property, string } from 'fast-check';
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
 import { PassThrough, Writable } from 'node:stream';
+import { WriteStream } from 'node:tty';
 import { text } from 'node:stream/consumers';
 import type { LogFields } from '../../../lib/env/observe/logger.ts';
 import { printable } from '../../../lib/env/observe/printable.ts';
@@ -143,7 +144,9 @@ describe('createLogger', () => {
       const colored = async (isTTY: boolean, noColor: string | undefined): Promise<boolean> => {
         if (noColor === undefined) delete process.env['NO_COLOR'];
         else process.env['NO_COLOR'] = noColor;
-        const destination = Object.assign(new PassThrough(), { isTTY });
+        const hasColors = ({ NO_COLOR }: NodeJS.ProcessEnv): boolean =>
+          WriteStream.prototype.hasColors({ TERM: 'xterm', NO_COLOR });
+        const destination = Object.assign(new PassThrough(), isTTY ? { hasColors } : {});
         const [line] = await linesOf('human', ({ logger }) => logger.info('m', { key: 1 }), {}, destination);
         return line!.includes('\u001b[');
       };

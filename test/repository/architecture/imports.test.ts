@@ -33,7 +33,13 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'csv-parse': ['tools/import'],
   'cli-table3': ['cli'],
   'cli-progress': ['cli'],
-  picocolors: ['cli', 'env/observe'],
+  picocolors: ['env/observe'],
+  'string-width': ['cli/terminal'],
+  leven: ['config'],
+  'lru-cache': ['redis'],
+  aws4: ['s3'],
+  'fast-xml-parser': ['s3'],
+  '@peculiar/x509': ['tools/installer'],
   'abstract-level': ['client/adapters'],
   'express-session': ['client/adapters'],
   unstorage: ['client/adapters'],
@@ -77,11 +83,17 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'node:perf_hooks': ['env', 'tools/load-generator'],
 };
 
-/**
- * An import of them makes every start load much that few need: cli/terminal/drawing, env/network/node-http
- * and http/app have them in other ways.
- */
-const COSTLY = ['cli-progress', 'cli-table3', 'node:http', 'node:https'];
+/** An import of them makes every start load much that few need. Use `loadPackage`, `import()` or env/network/node-http. */
+const COSTLY = [
+  '@peculiar/x509',
+  'aws4',
+  'cli-progress',
+  'cli-table3',
+  'fast-xml-parser',
+  'string-width',
+  'node:http',
+  'node:https',
+];
 
 /**
  * Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the
