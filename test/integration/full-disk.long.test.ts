@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process';
 import { release } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { isAtLeast } from '../../lib/storage/sqlite/sqlite-connection.ts';
 import { eventually } from '../support/cluster.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import type { NodeProcess } from '../support/node-process.ts';
@@ -29,7 +28,7 @@ describe('a node process whose disk is full', () => {
   });
 
   it('goes on reading on btrfs, where a mapped file may not change', async function () {
-    if (!isAtLeast(release(), '6.17')) skipNaming(this, 'needs Linux 6.17');
+    if (release().localeCompare('6.17', 'en', { numeric: true }) < 0) skipNaming(this, 'needs Linux 6.17');
     const disk = await LoopDisk.make(workbench, 'disk', { fileSystem: 'btrfs', size: '600M' });
     node = await startLoneNode({
       dataDirectory: `${disk.mountPoint}/data`,

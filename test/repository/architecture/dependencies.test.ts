@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 
 const PROJECT = join(import.meta.dirname, '../../..');
@@ -50,6 +51,14 @@ describe('dependencies', () => {
       lock.packages['node_modules/better-sqlite3'],
       'package-lock.json: put "gypfile": false back',
     ).to.have.property('gypfile', false);
+  });
+
+  // Before 3.51.3, a checkpoint beside a writer can lose committed pages: see "the WAL-reset bug" on sqlite.org.
+  it('bring a SQLite whose checkpoints are safe', () => {
+    const database = new SqliteDatabase(':memory:');
+    const version = database.prepare('SELECT sqlite_version()').pluck().get() as string;
+    database.close();
+    expect(version.localeCompare('3.51.3', 'en', { numeric: true }), version).to.be.at.least(0);
   });
 
   it('have no known vulnerabilities', function () {

@@ -7,7 +7,6 @@ import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { DiskFullError, ShiplogError, isShiplogError } from '../../../lib/base/errors.ts';
 import type { KeyedRow } from '../../../lib/protocol/row.ts';
-import { isAtLeast } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { WAL_BYTES_MAX } from '../../../lib/storage/sqlite/sqlite-checkpointer.ts';
 import {
   createSqliteDatabase,
@@ -796,14 +795,6 @@ describe('SqliteStore', () => {
     expect((error as Error).message).to.equal(
       "the store's export thread crashed: Cannot find package 'better-sqlite3'",
     );
-  });
-
-  it('compares versions of SQLite by number', () => {
-    expect(isAtLeast('3.51.3', '3.51.3')).to.equal(true);
-    expect(isAtLeast('3.51.2', '3.51.3')).to.equal(false);
-    expect(isAtLeast('3.54.1', '3.51.3')).to.equal(true);
-    expect(isAtLeast('3.9.10', '3.51.3')).to.equal(false);
-    expect(isAtLeast('4.0.0', '3.51.3')).to.equal(true);
   });
 
   async function refusal(at: string): Promise<Error> {
