@@ -468,13 +468,7 @@ func (c *Client) send(ctx context.Context, base string, r request, silence time.
 	if received.StatusCode == 200 {
 		return answer, nil
 	}
-	refusal := errorOf(received.StatusCode, answer.body)
-	if refusal.Code == "unknown-parameter" && r.query["bytes"] != "" {
-		// Nodes of 0.16 and earlier hold only text, and refuse the parameter.
-		r.query = r.query.without("bytes")
-		return c.send(ctx, base, r, silence)
-	}
-	return answer, refusal
+	return answer, errorOf(received.StatusCode, answer.body)
 }
 
 func (c *Client) roundTrip(ctx context.Context, base string, r request) (*http.Response, error) {
@@ -601,15 +595,6 @@ func (f fields) copyTo(target interface{ Set(name, value string) }) {
 			target.Set(name, value)
 		}
 	}
-}
-
-func (f fields) without(unwanted string) fields {
-	rest := fields{}
-	for name, value := range f {
-		rest[name] = value
-	}
-	delete(rest, unwanted)
-	return rest
 }
 
 func pathOf(call, key string) string { return "/" + call + "/" + url.PathEscape(key) }

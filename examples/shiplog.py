@@ -330,9 +330,6 @@ def _send(node, method, path, query, body, headers, silence):
         connection.close()
         raise _NoAnswer(cause, was_connected=socket is not None) from cause
     node.keep_connection(connection)
-    if response.status == 400 and "bytes" in query and b'"unknown-parameter"' in response.body:
-        # Nodes of 0.16 and earlier hold only text, and refuse the parameter.
-        return _send(node, method, path, {**query, "bytes": None}, body, headers, silence)
     return response
 
 

@@ -39,7 +39,7 @@ export interface Arbiter extends ArbiterEntry {
   readonly url: string;
   /**
    * A second entry, through which nodes pass messages. `verify` rewrites it, and keeps the fields of a JSON
-   * object. Releases up to 0.19 drop them, so a message can get lost.
+   * object.
    */
   readonly probe: ArbiterEntry;
   /**

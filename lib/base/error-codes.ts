@@ -109,7 +109,7 @@ export const ERROR_KINDS = {
   },
   'outdated-member': {
     status: 503,
-    title: 'A node of the cluster is too old for this kind of write',
+    title: 'A node or a gateway runs a release that is too old',
     retryable: true,
   },
   'not-in-step': { status: 503, title: 'This node may be behind the others', retryable: true },

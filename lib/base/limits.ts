@@ -29,7 +29,7 @@ export const LIMITS = {
    * JSON escaping, which can turn one byte into six characters (\u0000).
    */
   batchBodyBytesMax: 6 * (16 * MIB + 1 * KIB) + KIB,
-  /** The most keys that one request may read. Nodes up to 0.25 answer `batch-too-large` beyond 1,024. */
+  /** The most keys that one request may read. */
   readKeysMax: 4096,
   /**
    * The limit on the total size of the values in one multi-key read, or in one page of a listing. The first
@@ -99,7 +99,7 @@ export const LIMITS = {
   digestsMax: 4,
   /** The size limit of a log frame's payload. A node refuses a larger one, whether from a file or a peer. */
   framePayloadBytesMax: 25 * MIB,
-  /** A frame with more payload is a "large frame", which releases up to 0.25 can't read. */
+  /** A frame with more payload is a "large frame". */
   ordinaryFramePayloadBytesMax: 17 * MIB,
   frameOperationsMax: 1 << 20,
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */

@@ -24,7 +24,7 @@ export interface ClusterOptions {
   /** The node calls this once, when it begins to wait for its cluster. */
   readonly onWaitForCluster?: (() => void) | undefined;
   readonly segmentBytes: number;
-  /** If true, this node writes no renewals, so releases before 0.27 can still read its log. */
+  /** If true, this node writes no renewals, but logs a key's value with each change of its TTL. */
   readonly logTouchedValues?: boolean | undefined;
   /**
    * The outside store that decides which node is the primary. It turns automatic failover on. The node

@@ -362,7 +362,7 @@ export const OPTIONS = {
     type: flag(),
     fallback: false,
     group: 'log',
-    description: "write the key's value to the log with every TTL change, as releases before 0.27 require",
+    description: "write the key's value to the log with every TTL change",
   }),
   checkpointOperations: option({
     type: integer(1, 10_000_000),

@@ -6,8 +6,7 @@
  *   client-read 6LqX…
  *   client-write name=shop prefix=shop/ prefix=shared/ pW0c…
  *
- * The secret is the last word, where clients look for it. Releases before 0.17 expect it in the second word,
- * so they refuse a line with prefixes instead of ignoring them.
+ * The secret is the last word, where clients look for it.
  *
  * A scope may have several valid tokens at once, so that tokens can be rotated. Error messages name a line
  * but never quote it.

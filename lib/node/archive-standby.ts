@@ -82,7 +82,7 @@ export class ArchiveStandby {
     if (this.#closing.signal.aborted || epoch.id !== source.wal.history.current?.id) return;
     void this.keys.compareWith(announced);
     if (this.keys.failure !== undefined) return this.#repeatedProbe.hurry();
-    // A primary of an earlier release announces nothing, but it has stored the object of its epoch.
+    // A primary without an archive announces nothing, but it may have stored the object of its epoch.
     const name = announced === undefined ? epochName(source.clusterId, epoch) : announced.storedName;
     if (name === undefined || parseObject({ name, sizeBytes: 0 })?.clusterId !== source.clusterId) return;
     if (announced?.url === archive.store.url) this.#remember();

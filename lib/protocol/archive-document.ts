@@ -7,7 +7,7 @@ export interface ArchiveStatus {
   readonly foundingWarning?: string;
   /**
    * False until a new primary has listed the archive. The other fields do not say what can be restored before
-   * that. Earlier releases omit this field.
+   * that.
    */
   readonly isListed?: boolean;
   /**

@@ -18,8 +18,8 @@ export interface EvictionBound {
 /** With this header, a write lets the primary answer it before its sync, if it is a fill under an `async` bound. */
 export const FILL_HEADER = 'shiplog-fill';
 /**
- * A gateway sends this header instead. On a write, it allows a fill only at a primary whose reads show fills, because
- * release 0.32 ignores it. On a read, it makes a replica ask the primary before it reports a missing key.
+ * A gateway sends this header instead. On a write, it allows a fill. On a read, it makes a replica ask the primary
+ * before it reports a missing key.
  */
 export const SEES_FILLS_HEADER = 'shiplog-sees-fills';
 

@@ -31,7 +31,7 @@ export interface FailoverStatus {
   /** Each `reason` is a sentence for an operator, which names the nodes and the error concerned. */
   readonly obstacles: readonly { readonly kind: FailoverObstacle; readonly reason: string }[];
   readonly isPaused: boolean;
-  /** The id of the node that this primary would hand over to, pause aside. Releases up to 0.28 omit it. */
+  /** The id of the node that this primary would hand over to, pause aside. */
   readonly successorId?: string | undefined;
   /**
    * The fault that makes this node too unhealthy to be the primary, if any. The kinds are `disk-hung`,

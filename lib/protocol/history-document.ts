@@ -46,7 +46,7 @@ export interface HistoryDone {
   readonly since: string | null;
   /** If `limit` has ended the list, this is the `until` that continues it. Otherwise it is null. */
   readonly next: string | null;
-  /** The earliest position that an undo can go back to, or null if there is none. Older nodes leave it out. */
+  /** The earliest position that an undo can go back to, or null if there is none. */
   readonly earliest?: string | null;
 }
 

@@ -27,7 +27,7 @@ export interface DeleteOperation {
   readonly requestId?: string;
 }
 
-/** A delete with this request id means that the key has expired. Older releases see an ordinary delete. */
+/** A delete with this request id means that the key has expired. */
 export const NO_REQUEST = '0'.repeat(32);
 
 /** The part of a row that a put has left as it was. */

@@ -19,10 +19,7 @@ export interface ReservationRequest {
   readonly lengthMs: number;
   /** The id of the reservation that the previous response granted. */
   readonly id?: string | undefined;
-  /**
-   * If set, the batch only extends the reservation to `lengthMs` from now. Nodes up to release 0.33 reject
-   * it.
-   */
+  /** If set, the batch only extends the reservation to `lengthMs` from now. */
   readonly isRenewal?: true;
 }
 

@@ -47,7 +47,7 @@ export interface NodeStatus {
   /** What a read gets that names no level. It is `any` in a cluster that does not use the ack level `step`. */
   readonly readDefault: ReadDefault;
   readonly uptimeMs: number;
-  /** The node's option of this name. Releases up to 0.28 omit it. */
+  /** The node's option of this name. */
   readonly failoverPriority?: number | undefined;
   /** The time with which the cluster compares deadlines, in ms since 1970. A node without data has none. */
   readonly timeMs?: number | undefined;
@@ -67,11 +67,11 @@ export interface NodeStatus {
   readonly archive: ArchiveStatus | null;
   /** This node's own checks. A check that does not apply to the node is left out. */
   readonly checks: readonly Check[];
-  /** The stored formats that the cluster may begin. Releases up to 0.30 omit them. */
+  /** The stored formats that the cluster may begin. */
   readonly formats?: FormatsStatus | undefined;
   /** The quotas in this node's token file. A limited token sees only its own. */
   readonly quotas: readonly QuotaStatus[];
-  /** This node's bounds for eviction. Releases up to 0.30 omit them. */
+  /** This node's bounds for eviction. */
   readonly bounds?: readonly BoundStatus[];
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
   readonly table: TableStatus & { readonly reason: string | null };

@@ -15,7 +15,6 @@ export interface TrafficDocument {
   readonly slowCalls: readonly SlowCall[];
   /**
    * Lists the tokens that share their name with another, as during a rotation, in the order of the token file.
-   * Releases up to 0.28 lack it.
    */
   readonly tokens?: readonly TokenTraffic[];
 }

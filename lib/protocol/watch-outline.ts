@@ -1,6 +1,6 @@
 /**
  * An internal option of `GET /watch`, for a client that needs to know how keys have changed, but not their values.
- * It is a header, which older nodes ignore.
+ * It is a header.
  */
 
 /**

@@ -124,7 +124,7 @@ function unseenFill(): ShiplogError {
   return expectedError('not-in-step', 'the primary may be syncing a new entry that this read has to show');
 }
 
-/** Returns true if an older primary or a proxy rejects the request itself, so that no retry would succeed. */
+/** Returns true if a proxy rejects the request itself, so that no retry would succeed. */
 function lacksRoute(error: TransportError | ShiplogError): boolean {
   if (error instanceof TransportError) return false;
   const status = Number(error.extra?.['status'] ?? error.status);

@@ -1,14 +1,11 @@
-/** Binary values through the life of a cluster of real processes, and for a client that knows only text. */
-import { dirname, join } from 'node:path';
+/** Binary values through the life of a cluster of real processes. */
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
-import type * as ClientModule from '../../lib/client/index.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
 import { ByteCalls } from '../support/byte-calls.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { freezePrimary } from '../support/freeze-primary.ts';
-import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
-import { skipNaming } from '../support/requires.ts';
 
 /** An image of one orange pixel. */
 const PNG = Buffer.from(
@@ -24,8 +21,6 @@ const VALUES: ReadonlyMap<string, Buffer> = new Map([
   ['largest', Buffer.alloc(LIMITS.valueBytesMax, Buffer.from(ALL_BYTES))],
   ...ALL_BYTES.map((byte) => [`byte/${byte}`, Buffer.of(byte)] as const),
 ]);
-
-const TEXT_ONLY = releases().find(({ version }) => version === '0.15.0')!;
 
 describe('binary values in a real cluster', () => {
   let cluster: TestCluster;
@@ -87,28 +82,6 @@ describe('binary values in a real cluster', () => {
     await expectValues(restored, 'after a restore');
     // A restored node has no log of these writes, so its replica gets them in a snapshot.
     await expectValues(await cluster.start('joined', { follow: restored.url }), 'from a snapshot');
-  });
-
-  describe(`with release ${TEXT_ONLY.version}`, () => {
-    let program: string;
-
-    beforeEach(function () {
-      if (!isInHistory(TEXT_ONLY)) {
-        skipNaming(this, `needs commit ${TEXT_ONLY.commit}, which a shallow clone lacks`);
-      }
-      program = checkOut(TEXT_ONLY, join(cluster.directory, 'earlier'));
-    });
-
-    it('make a list of its client fail, which would otherwise lack the value', async () => {
-      const node = await cluster.start('new');
-      await new ByteCalls(node).set('png', PNG);
-      const { connect } = (await import(
-        join(dirname(program), '../lib/client/index.ts')
-      )) as typeof ClientModule;
-      const client = connect(node.url);
-      const outcome = await client.page({ values: true }).catch((error: unknown) => error);
-      expect(outcome).to.include({ code: 'binary-value' });
-    });
   });
 });
 

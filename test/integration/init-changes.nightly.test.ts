@@ -8,7 +8,7 @@ import type { StatusDocument } from '../../lib/client/admin/status-document.ts';
 import { fakePackage } from '../cli/init/fake-package.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { PROJECT } from '../deployment/package/user-machine.ts';
-import { checkOut, isInHistory } from '../support/previous-version.ts';
+import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import { eventually } from './init/eventually.ts';
 import { linesUnder } from './init/production-page.ts';
@@ -16,7 +16,10 @@ import { SITE_REQUIREMENTS, Site } from './init/site.ts';
 import { whileWriting } from './init/while-writing.ts';
 
 const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
-const OLD = { version: '0.18.0', commit: 'c2a9c26' };
+const FIRST_WITH_INIT = { version: '0.18.0', commit: 'c2a9c26' };
+const OLD = releases()[0]!;
+/** The checkout may still have the version of the previous release, and has to count as newer. */
+const OLD_LABEL = `${OLD.version}-old`;
 const WRITE_PAUSE_MS = 150;
 const CHECKOUT = '/opt/checkout';
 const BUNDLE = 'shiplog-VERSION-linux-x64.tar.gz';
@@ -33,13 +36,14 @@ describe('changes to a cluster that shiplog init has made', function () {
     if (this.currentTest?.isFailed()) console.log(site.journals());
   });
 
-  describe(`a pair of ${OLD.version} without an arbiter`, () => {
+  describe(`a pair of ${OLD.version} without an arbiter, from a folder of ${FIRST_WITH_INIT.version}`, () => {
     before(async function () {
-      if (!isInHistory(OLD)) skipNaming(this, `needs the commit ${OLD.commit}`);
+      if (!isInHistory(FIRST_WITH_INIT)) skipNaming(this, `needs the commit ${FIRST_WITH_INIT.commit}`);
       await openSite();
       const launcher = checkOut(OLD, `${site.home}/old`);
-      const commands = await site.type(`${launcher} init ${FIRST} ${SECOND}`);
-      await site.type(`sed -i '${quickStart(OLD.version)}' ${launcher}`);
+      const firstLauncher = checkOut(FIRST_WITH_INIT, `${site.home}/first`);
+      const commands = await site.type(`${firstLauncher} init ${FIRST} ${SECOND}`);
+      await site.type(`sed -i '${quickStart(OLD_LABEL)}' ${launcher}`);
       for (const address of [FIRST, SECOND]) {
         await site.type(`scp -r old root@${address}:`);
         await on(
@@ -56,7 +60,7 @@ describe('changes to a cluster that shiplog init has made', function () {
       const broken = fakePackage(site.home, '99.0.0', { script: '[ $1 != serve ] || exit 70' });
       await underWrites(async () => {
         const { message } = await rejectionOf(init(`--package ${broken}`));
-        expect(message).to.include(`went back to Shiplog ${OLD.version}, which runs again`);
+        expect(message).to.include(`went back to Shiplog ${OLD_LABEL}, which runs again`);
       });
       expect(await statusOf(SECOND)).to.include({ version: OLD.version });
       expect(await on(SECOND, 'stat -c %F /opt/shiplog')).to.equal('directory\n');

@@ -12,7 +12,7 @@ import { untilEqual } from '../cluster/promotion/three-nodes.ts';
 import { UndoPair, del, engineOf, put } from '../services/past/undo-pair.ts';
 import { readSalvage } from '../faults/scenarios/journal.ts';
 import { executeSingle } from '../support/execute.ts';
-import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
+import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
 const LARGE = 'ü'.repeat(150);
 const TOUCH = { kind: 'touch', key: 'k', expiry: { ttlMs: 86_400_000 } } as const;
@@ -106,41 +106,6 @@ describe('a touch of a large value', () => {
   it('logs the value with logTouchedValues', async () => {
     const { primary } = await start({ node: { logTouchedValues: true } });
     expect(await kindsOf(primary, TOUCH)).to.equal('put');
-  });
-
-  it('logs the value while a member is older, and refuses that release afterwards', async () => {
-    let level = '6';
-    cluster = new MemoryCluster(
-      1,
-      (node) => (request) =>
-        handlerOf(node)({ ...request, headers: { ...request.headers, 'shiplog-write-level': level } }),
-    );
-    const a = cluster.machine('a');
-    const b = cluster.machine('b', { follow: a.url });
-    await a.start();
-    await write(a, put('k', LARGE));
-    await b.start();
-    await cluster.clock.untilTrue(() => a.node.report.status().members.length === 2);
-    await b.stop();
-    expect(await kindsOf(a, TOUCH)).to.equal('put');
-    level = '7';
-    await b.start();
-    await untilEqual(cluster, a, b);
-    expect(await kindsOf(a, TOUCH)).to.equal('renew');
-    await b.stop();
-    level = '6';
-    await b.start();
-    await cluster.clock.advance(2_000);
-    expect(JSON.stringify(b.node.report.status())).to.include('renewals without their values');
-  });
-
-  it('leaves the value out in a new cluster whose founder was replaced before the first touch', async () => {
-    const pair = await start();
-    await pair.promote();
-    await pair.primary.stop();
-    await pair.primary.start();
-    await write(pair.primary, put('k', LARGE));
-    expect(await kindsOf(pair.primary, TOUCH)).to.equal('renew');
   });
 
   it('shows its value in watch and history after an overwrite, on a node that never had the put', async () => {

@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { bundleSources } from './bundle-sources.ts';
-import { EARLY_RELEASES } from './early-releases.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -14,14 +13,13 @@ export interface Release {
 
 const RELEASE_HEADING = /^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm;
 
-/** Returns the releases, newest first. Their commits come from CHANGELOG.md, since a clone may lack tags. */
+/** Returns the releases from 1.0.0 on, newest first. Their commits come from CHANGELOG.md, since a clone may lack tags. */
 export function releases(): readonly Release[] {
   const changelog = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8');
-  const listed = [...changelog.matchAll(RELEASE_HEADING)].map(([, version, commit]) => ({
+  return [...changelog.matchAll(RELEASE_HEADING)].map(([, version, commit]) => ({
     version: version!,
     commit: commit!,
   }));
-  return [...listed, ...EARLY_RELEASES];
 }
 
 /** False in a shallow clone, and where the sources came without git. */
@@ -35,8 +33,7 @@ export function isInHistory({ commit }: Release): boolean {
 }
 
 /**
- * Lays its sources out in a directory, and bundles them with the dependencies of this checkout. Of those, zod and prom-client
- * are there for earlier releases alone.
+ * Lays its sources out in a directory, and bundles them with the dependencies of this checkout.
  * @returns the path of its `bin/shiplog`.
  */
 export function checkOut({ commit }: Release, directory: string): string {
@@ -47,7 +44,7 @@ export function checkOut({ commit }: Release, directory: string): string {
     { maxBuffer: 1 << 28 },
   );
   execFileSync('tar', ['-x', '-C', directory], { input: archive });
-  // Earlier releases find their packages here, so `@koa/router` is a development dependency.
+  // A package that only such a release needs has to stay a development dependency.
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
   bundleSources(directory, directory);
   return join(directory, 'bin/shiplog');

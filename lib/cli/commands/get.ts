@@ -132,7 +132,7 @@ async function membersOf(
   try {
     const whole = await readCollection(node, key, value, { min }).catch(async (error: unknown) => {
       if (isShiplogError(error, 'damages-collection') || isShiplogError(error, 'not-found')) throw error;
-      // An older node lacks the route, and a proxy may answer it in any way.
+      // A proxy that does not pass the route may answer it in any way.
       // This import is lazy because it loads the evaluator.
       const { membersFromRows } = await import('../../redis/collections/members-from-rows.ts');
       return membersFromRows(new ShiplogClient(node), key, found);

@@ -73,8 +73,7 @@ function remarksOnMissing({ unheard, withoutChecks }: ClusterChecks): readonly s
       ({ name }) => `the checks of ${name} are unknown: that node did not respond, or was not queried`,
     ),
     ...withoutChecks.map(
-      ({ name }) =>
-        `the checks of ${name} are unknown: it runs an earlier release, or your token is limited to prefixes`,
+      ({ name }) => `the checks of ${name} are unknown: your token is limited to prefixes`,
     ),
   ];
 }

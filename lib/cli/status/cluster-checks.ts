@@ -29,7 +29,7 @@ export class ClusterChecks {
     );
   }
 
-  /** The nodes that run an earlier release, or hide their checks from a token with prefixes. */
+  /** The nodes that hide their checks from a token with prefixes. */
   get withoutChecks(): readonly StatusDocument[] {
     return this.statuses.filter(({ checks }) => checks === undefined);
   }

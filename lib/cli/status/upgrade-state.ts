@@ -11,7 +11,7 @@ export function waitingFormats(answers: readonly NodeAnswer[]): readonly string[
 export function obstaclesToFinish(answers: readonly NodeAnswer[]): readonly string[] {
   const obstacles = answers.flatMap(({ url, status, error }) => {
     if (status === null) return [`${url} may have older followers, and gives no status (${error})`];
-    const olderNodes = status.formats?.olderNodes ?? [status.name];
+    const olderNodes = status.formats?.olderNodes ?? [];
     return olderNodes.map((name) => `${name} was last seen with an earlier release`);
   });
   return [...new Set(obstacles)];

@@ -21,10 +21,7 @@ import { type AdapterOptions, type Cluster, clientOf } from './adapter-options.t
 import { CONSTRUCTORS, LEVEL } from './signatures.ts';
 
 export interface ShiplogLevelOptions extends AdapterOptions {
-  /**
-   * If true, a value that is not UTF-8 is stored as it is, and not in base64. The nodes, and all programs that
-   * read these keys, then need Shiplog 0.17 or later.
-   */
+  /** If true, a value that is not UTF-8 is stored as it is, and not in base64. */
   readonly rawBytes?: boolean | undefined;
 }
 

@@ -38,7 +38,7 @@ export interface HistoryRequest {
   readonly until?: string | undefined;
 }
 
-/** A request without a body. Its parameters lack `bytes`, which depends on the node's release. */
+/** A request without a body. */
 interface PastRequest {
   readonly method: 'GET' | 'POST';
   readonly path: string;

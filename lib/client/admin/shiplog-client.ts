@@ -154,7 +154,7 @@ export class ShiplogClient {
 
   /**
    * Returns what takes the space under a prefix.
-   * @throws the same errors as `get`; `no-such-route` from a node before 0.24.
+   * @throws the same errors as `get`.
    */
   async usage(request: UsageRequest): Promise<UsageDocument> {
     const usage = await this.#json<UsageDocument>(`/usage${calls.queryOf({ ...request })}`, SCAN_TIMEOUT_MS);

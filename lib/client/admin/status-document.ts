@@ -33,7 +33,7 @@ export interface StatusDocument {
   /** With `current`, the node itself refuses a read that may be stale. */
   readonly readDefault?: 'current' | 'any';
   readonly uptimeMs: number;
-  /** The node's option of this name. Releases up to 0.28 omit it. */
+  /** The node's option of this name. */
   readonly failoverPriority?: number | undefined;
   readonly upstream: {
     readonly url: string;
@@ -80,13 +80,13 @@ export interface StatusDocument {
   readonly failover?: FailoverStatus | null;
   /** The state of the archive. Only a primary that archives reports it. */
   readonly archive?: ArchiveStatus | null;
-  /** The node's own checks. Earlier releases omit them, and a token with prefixes does not get them. */
+  /** The node's own checks. A token with prefixes does not get them. */
   readonly checks?: readonly Check[];
-  /** The stored formats that the cluster may begin. Releases up to 0.30 omit them. */
+  /** The stored formats that the cluster may begin. */
   readonly formats?: FormatsStatus | undefined;
-  /** The quotas of tokens. Nodes before version 0.24 omit them. */
+  /** The quotas of tokens. */
   readonly quotas?: readonly QuotaStatus[];
-  /** The bounds for eviction. Releases up to 0.30 omit them, and a token with prefixes does not get them. */
+  /** The bounds for eviction. A token with prefixes does not get them. */
   readonly bounds?: readonly BoundStatus[];
   readonly table: {
     readonly verdict: string;

@@ -28,7 +28,7 @@ export function withReservation<Result>(batch: Call<Result>, reservation: Reserv
   };
 }
 
-/** Returns undefined if the node has granted no turn, as those of release 0.31 and earlier never do. */
+/** Returns undefined if the node has granted no turn. */
 export function reservationIn({ extra }: PreconditionFailed): GrantedReservation | undefined {
   const reservation = extra['turn'] as ReservationDocument | undefined;
   if (reservation === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
  * Implements `Client.update` as a read and a conditional write. After a conflict, the primary gives the update its
- * turn and the current value. With an older node, the update pauses and reads again.
+ * turn and the current value. Without a turn, the update pauses and reads again.
  */
 import { reservationLengthFor } from '../../protocol/reservation-document.ts';
 import type { CallOptions, ReadValue, SetOptions } from '../call-types.ts';

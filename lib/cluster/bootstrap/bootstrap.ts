@@ -13,7 +13,7 @@ import { ShiplogError, isFailedAssertion, isShiplogError, messageOf } from '../.
 import { formatPosition } from '../../protocol/position.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import { OWN_LEVEL_HEADERS } from '../membership/known-writes.ts';
+import { OWN_LEVEL_HEADERS } from '../membership/stated-level.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';

@@ -1,7 +1,7 @@
 /**
  * Forwards a bulk request to the primary: an import, an undo or a range delete, which writes many batches.
  *
- * Each bulk request is an HTTP request of its own, which a primary of any release understands. Its body is
+ * Each bulk request is an HTTP request of its own. Its body is
  * streamed, so it is never sent twice. A bulk request may run for hours, so probes of the primary take the
  * place of a deadline.
  */

@@ -12,7 +12,7 @@ export interface FollowerIdentity {
   readonly neverTakesOver?: boolean | undefined;
   /** True if the follower accepts groups that the primary is still syncing. */
   readonly takesEarly?: boolean | undefined;
-  /** The follower's release. Releases up to 0.20 do not state it. */
+  /** The follower's release. */
   readonly version?: string | undefined;
 }
 

@@ -9,7 +9,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { ConfirmedMember } from '../../write/acknowledgements.ts';
 import type { FollowerTable, StreamRef } from './follower-table.ts';
-import type { WriteReader } from './known-writes.ts';
+import { isOutdated } from './stated-level.ts';
 import type { Member, MemberList } from './member-list.ts';
 
 export interface MembershipOptions {
@@ -76,13 +76,10 @@ export class Membership {
     });
   }
 
-  /** The nodes that must be able to decode this log: connected followers and offline members. */
-  get readers(): readonly WriteReader[] {
-    const live = this.#options.followers.all.filter(({ streamId }) => streamId !== null);
-    return [
-      ...live,
-      ...this.others.filter(({ nodeId }) => !live.some((follower) => follower.nodeId === nodeId)),
-    ];
+  /** The names of the other members that were last seen with a lower write level. */
+  get outdatedNames(): readonly string[] {
+    const { followers } = this.#options;
+    return this.others.filter((one) => isOutdated(followers.get(one.nodeId) ?? one)).map(({ name }) => name);
   }
 
   /**

@@ -2,7 +2,6 @@
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { EpochEndOperation } from '../../protocol/operation.ts';
-import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
@@ -108,9 +107,7 @@ export class NodeFacts {
       members: members.all,
       startedMs: this.#startedMs,
       ...(copiedMs !== undefined && { copiedMs }),
-      ...(engine !== undefined &&
-        engine.table.writeLevel >= WRITE_KINDS.expiry.level &&
-        time.isKnown && { timeMs: time.nowMs() }),
+      ...(engine !== undefined && time.isKnown && { timeMs: time.nowMs() }),
       ...(failover !== undefined && { failover }),
     };
   }

@@ -39,8 +39,7 @@ export interface PeerState {
   readonly promises: readonly Vote[];
   /**
    * The highest epoch number that the peer has ever voted for, even for itself. A number that is too low
-   * reveals a disk that was rolled back. Release 0.4 does not report it, and Infinity then raises no
-   * suspicion.
+   * reveals a disk that was rolled back.
    */
   readonly promisedMax: number;
   /** The last log position that the primary announced to the peer. The peer's own log may end before it. */
@@ -51,10 +50,7 @@ export interface PeerState {
    */
   readonly inStepAtMs?: number;
   readonly members: readonly Member[];
-  /**
-   * The wall-clock time at which the peer's process started, which tells clones apart. Releases before 0.6 do
-   * not report it.
-   */
+  /** The wall-clock time at which the peer's process started, which tells clones apart. */
   readonly startedMs?: number;
   /**
    * The wall-clock time at which the peer took over a copied data directory as the primary, if it did. It
@@ -98,7 +94,7 @@ const PEER_STATE = v.object({
   isReady: FLAG,
   isFollowing: FLAG,
   promises: v.array(PEER_VOTE),
-  promisedMax: OPTIONAL_NUMBER,
+  promisedMax: WHOLE_NUMBER,
   heard: v.nullable(ANNOUNCED_POSITION),
   inStepAtMs: OPTIONAL_NUMBER,
   startedMs: OPTIONAL_NUMBER,
@@ -166,13 +162,11 @@ export function parsePeerState(value: unknown): PeerState {
     const field = result.issues[0].path?.[0].key;
     throw invalidState(field === undefined ? 'an object' : (FIELD_WORDS.get(field) ?? 'who it is'));
   }
-  const { state, history, promisedMax, inStepAtMs, startedMs, copiedMs, timeMs, failover, ...rest } =
-    result.output;
+  const { state, history, inStepAtMs, startedMs, copiedMs, timeMs, failover, ...rest } = result.output;
   return {
     ...rest,
     state: isRoleState(state) ? state : 'unknown',
     history: parseHistory(history),
-    promisedMax: promisedMax ?? Infinity,
     ...(inStepAtMs !== undefined && { inStepAtMs }),
     ...(startedMs !== undefined && { startedMs }),
     ...(copiedMs !== undefined && { copiedMs }),

@@ -1,6 +1,6 @@
 /**
  * Stores in failover.json what this node knows about automatic failover: the latest leader record, the pause,
- * and whether the record binds this node as the primary. Earlier releases ignore the file.
+ * and whether the record binds this node as the primary.
  *
  * A change takes effect in memory at once, and is durable after `save`.
  */

@@ -120,14 +120,14 @@ export class ConfirmationSender {
   }
 
   /** Sends confirmations for as long as the stream lives. If sending fails, the stream is aborted too. */
-  async run({ streamId, takesShortLines = false }: HelloFrame): Promise<void> {
+  async run({ streamId }: HelloFrame): Promise<void> {
     const { transport, upstreamUrl } = this.#options;
     try {
       const response = await transport.request(upstreamUrl, {
         method: 'POST',
         target: `/peer/confirm?stream=${streamId}`,
         headers: { 'content-type': 'application/x-ndjson' },
-        body: this.#confirmations(new ConfirmationEncoder({ takesShortLines })),
+        body: this.#confirmations(new ConfirmationEncoder()),
         signal: this.#connection.signal,
       });
       const body = await readBody(response.body, LIMITS.controlPayloadBytesMax);

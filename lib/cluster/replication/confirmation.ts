@@ -5,7 +5,7 @@
  * A line is `<CRC-32 of the JSON> <JSON>`. The checksum matters: a corrupted LSN could make the primary
  * acknowledge a write that the replica does not have.
  *
- * Most confirmations differ from the last one only in their LSN. If the upstream's hello allows it, they are
+ * Most confirmations differ from the last one only in their LSN. They are
  * short lines: `<CRC-32> <LSN>`. Such a line says that the replica has stored and applied that LSN, and that
  * its state is otherwise that of the last full line. Its checksum continues the checksum of that line.
  */
@@ -47,12 +47,7 @@ interface FullLine {
 
 /** Encodes the confirmations of one stream. */
 export class ConfirmationEncoder {
-  readonly #takesShortLines: boolean;
   #full: FullLine | undefined;
-
-  constructor(upstream: { readonly takesShortLines: boolean }) {
-    this.#takesShortLines = upstream.takesShortLines;
-  }
 
   encode(confirmation: Confirmation): Buffer {
     if (this.#full !== undefined && isOnlyProgress(confirmation, this.#full.confirmation)) {
@@ -61,7 +56,7 @@ export class ConfirmationEncoder {
     }
     const text = jsonOf(confirmation);
     const checksum = crc32(text);
-    if (this.#takesShortLines) this.#full = { confirmation, checksum };
+    this.#full = { confirmation, checksum };
     return lineOf(checksum, text);
   }
 }
@@ -85,8 +80,7 @@ function jsonOf(confirmation: Confirmation): string {
     durable: confirmation.durableLsn,
     applied: confirmation.appliedLsn,
     ready: confirmation.isReady,
-    // The receiver ignores this field. It must still be sent, because every supported release refuses a
-    // message that lacks it.
+    // Release 1.2 ignores this field, but refuses a line without it.
     members: '',
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,

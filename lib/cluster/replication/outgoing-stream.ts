@@ -1,5 +1,4 @@
 import type { AckBound } from '../../protocol/ack-bound.ts';
-import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { UnsyncedGroup } from '../../storage/wal/unsynced-group.ts';
 import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Member } from '../membership/member-list.ts';
@@ -14,9 +13,8 @@ export class OutgoingStream implements LeaseStream {
   readonly streamId: string;
   /** The follower's node id. It is undefined for an anonymous reader, which sends no confirmations. */
   readonly nodeId: string | undefined;
-  readonly writeLevel: number;
   readonly cursor: WalCursor;
-  /** True if the follower accepts early groups, and knows every kind of write that they may hold. */
+  /** True if the follower accepts early groups. */
   readonly takesEarly: boolean;
   /** The group that was sent early, until its sync is announced. The cursor waits before it. */
   earlyGroup: UnsyncedGroup | undefined;
@@ -54,9 +52,8 @@ export class OutgoingStream implements LeaseStream {
   constructor(streamId: string, node: FollowerIdentity | undefined, cursor: WalCursor, nowMs: number) {
     this.streamId = streamId;
     this.nodeId = node?.nodeId;
-    this.writeLevel = node?.writeLevel ?? OWN_WRITE_LEVEL;
     this.cursor = cursor;
-    this.takesEarly = node?.takesEarly === true && this.writeLevel >= OWN_WRITE_LEVEL;
+    this.takesEarly = node?.takesEarly === true;
     this.pulledMs = nowMs;
   }
 }

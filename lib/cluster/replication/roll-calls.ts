@@ -2,8 +2,8 @@
  * Lets the primary find out which replicas follow it now, without a write and without a clock. Raft's
  * ReadIndex does the same with a round of heartbeats.
  *
- * A roll call sends the unchanged member list again, under the stream's next list number. Replicas of every
- * release confirm that number at once, and touch no disk for it. Each stream has one roll call in flight, and
+ * A roll call sends the unchanged member list again, under the stream's next list number. Replicas
+ * confirm that number at once, and touch no disk for it. Each stream has one roll call in flight, and
  * the next one serves all that have begun meanwhile.
  */
 import type { RollCall } from '../../write/acknowledgements.ts';

@@ -53,7 +53,8 @@ export interface HelloFrame {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly members: readonly Member[];
-  /** True if the sender reads the short lines of `confirmation.ts`. */
+  readonly writeLevel?: number;
+  /** A follower of 1.2 sends the short lines of `confirmation.ts` only if this is true. */
   readonly takesShortLines?: boolean;
 }
 
@@ -63,10 +64,7 @@ export interface HeartbeatFrame {
   readonly lsn: number;
   readonly epoch: EpochRef;
   readonly wallMs: number;
-  /**
-   * The current time on the primary's clock, as estimated by the replica that relays this heartbeat. Releases
-   * up to 0.6 omit this field.
-   */
+  /** The current time on the primary's clock, as estimated by the replica that relays this heartbeat. */
   readonly timeMs?: number;
   /** The primary's clock corrections, if it has any. */
   readonly corrections?: ClockCorrections;
@@ -92,7 +90,7 @@ export interface HeartbeatFrame {
    * receiving replica must keep that part.
    */
   readonly neededAfterLsn?: number;
-  /** It is absent if the primary has no archive, or is of an earlier release. */
+  /** It is absent if the primary has no archive. */
   readonly archive?: ArchiveAnnouncement;
   /** A hash of the primary's bounds for eviction. It is absent if the primary has none. */
   readonly boundsHash?: number;
@@ -169,6 +167,7 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
     nodeId: ID,
     nodeName: v.string(),
     members: MEMBERS,
+    writeLevel: v.exactOptional(INTEGER),
     takesShortLines: v.exactOptional(v.boolean()),
   }),
   heartbeat: v.object({

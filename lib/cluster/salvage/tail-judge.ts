@@ -82,7 +82,7 @@ async function askHowSucceeded(
     const answer = await calls.ask(primary.url, EPOCH_PATH, { epochId: epoch.id }, LIMITS.primarySilentMs);
     return validated(EPOCH_ANSWER, answer)?.begin ?? null;
   } catch (error) {
-    // Asking again would not help if the peer is an older release, or if a proxy refuses the route.
+    // Asking again would not help if a proxy refuses the route.
     const isLasting =
       isShiplogError(error) && (!ERROR_KINDS[error.code].retryable || 'status' in error.extra);
     if (isLasting) return null;

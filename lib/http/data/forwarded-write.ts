@@ -21,7 +21,7 @@ import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import type { DataRequest } from './data-request.ts';
 
-/** This header names the cluster of the forwarding node. Nodes up to 0.4.0 don't send it. */
+/** This header names the cluster of the forwarding node. */
 export const CLUSTER_HEADER = 'shiplog-cluster';
 
 export function forwardedWriteOf(

@@ -2,7 +2,7 @@
  * Relays a bulk request (an import, an undo or a range delete) between a replica's client and the primary.
  *
  * The replica always asks the primary for progress lines, and applies `progress=false` itself. So it knows how
- * far the bulk request came if the link breaks, and the primary may be of a release without that parameter.
+ * far the bulk request came if the link breaks.
  */
 import { ERROR_KINDS, ShiplogError, isErrorCode, isShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';

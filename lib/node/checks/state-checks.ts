@@ -118,7 +118,7 @@ export class StateChecks implements CheckSource {
     const names = this.#dependencies.generation.downstream?.sender.outdatedFollowers.names ?? [];
     if (names.length === 0) return undefined;
     return {
-      cause: `its log is too new for ${names.join(', ')}, where reads get old values`,
+      cause: `it refuses ${names.join(', ')}, whose release is too old; reads there get old values`,
       remedy: 'upgrade that follower, or stop it',
     };
   }

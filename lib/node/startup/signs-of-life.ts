@@ -60,8 +60,7 @@ export async function challengeCluster(
 }
 
 /**
- * Asks the addresses in the leader record. That also finds nodes of releases up to 0.19, which answer no
- * challenge.
+ * Asks the addresses in the leader record. That also finds nodes that can't reach the arbiter.
  * @throws ShiplogError `bad-config` if the cluster lives.
  */
 export async function refuseIfAnswering(

@@ -24,7 +24,6 @@ export function judgeOldTokens(
   traffic: Pick<TrafficDocument, 'windowMs' | 'tokens'>,
 ): readonly UseFinding[] {
   const { name, tokens, oldSecrets } = machine;
-  if (traffic.tokens === undefined) return [unknownUse(name, 'its release is too old')];
   const findings: UseFinding[] = [];
   for (const token of tokens.filter(({ secret }) => oldSecrets.includes(secret))) {
     // A node shows nothing of a secret, so only the order tells the tokens with one label apart.
@@ -32,7 +31,7 @@ export function judgeOldTokens(
     const secrets = [
       ...new Set(tokens.filter((each) => labelOf(each) === label).map(({ secret }) => secret)),
     ];
-    const uses = traffic.tokens.filter((use) => use.token === label);
+    const uses = (traffic.tokens ?? []).filter((use) => use.token === label);
     if (uses.length === secrets.length) {
       const judge = token.scope === 'replication' ? judgeLogReaders : judgeLastUse;
       findings.push(...judge(machine, uses[secrets.indexOf(token.secret)]!));

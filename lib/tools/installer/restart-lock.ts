@@ -1,7 +1,6 @@
 /**
- * Lets the machines of a cluster take turns at restarting their nodes. The lock is an ordinary key, so that nodes of
- * earlier releases can hold it. It expires, in case its machine dies. From then on, the other machines still wait as
- * long as a node is missing.
+ * Lets the machines of a cluster take turns at restarting their nodes. The lock is an ordinary key. It
+ * expires, in case its machine dies. From then on, the other machines still wait as long as a node is missing.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { ReadValue } from '../../client/call-types.ts';

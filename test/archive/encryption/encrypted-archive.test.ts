@@ -3,27 +3,18 @@ import { markName } from '../../../lib/archive/format/object-names.ts';
 import { parsePosition } from '../../../lib/protocol/position.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { checkOf } from '../../node/checks/verdicts.ts';
-import { type Machine, handlerOf } from '../../support/memory-cluster.ts';
+import type { Machine } from '../../support/memory-cluster.ts';
 import { ArchivedCluster, SHORT_LOG, statusOf } from '../upload/archived-cluster.ts';
 import { FIRST, SECOND, WRONG, idOf, withKeys } from './test-keys.ts';
 
 describe('an encrypted archive', function () {
   this.timeout(120_000);
-  /** The followers with these names state the write level of release 1.1. */
-  const older = new Set<string | null>();
   let cluster: ArchivedCluster;
   let keyCount: number;
 
   beforeEach(() => {
-    older.clear();
     keyCount = 0;
-    cluster = new ArchivedCluster(1, (node) => (request) => {
-      const isOlder = older.has(new URLSearchParams(request.target.split('?')[1]).get('name'));
-      return handlerOf(node)({
-        ...request,
-        headers: { ...request.headers, ...(isOlder && { 'shiplog-write-level': '13' }) },
-      });
-    });
+    cluster = new ArchivedCluster();
     readWith(FIRST);
   });
   afterEach(() => cluster.stopAll());
@@ -266,27 +257,5 @@ describe('an encrypted archive', function () {
     const fresh = await cluster.start('fresh', {}, { keys: SECOND });
     await cluster.untilArchived(fresh);
     expect(statusOf(fresh).foundingWarning).to.include("key file can't read");
-  });
-
-  it('waits for a member of an earlier release, and refuses such nodes afterwards', async () => {
-    older.add('b').add('c');
-    const a = await startAlone(undefined);
-    const b = await cluster.start('b', { follow: a.url });
-    await cluster.clock.advance(2_000);
-    await a.stop();
-    a.archiveKeys = `${FIRST}\nplain`;
-    await a.start();
-    await untilFailing(a, 'archive-upload');
-    expect(checkOf(a, 'archive-upload')!.cause).to.include('b runs an earlier release');
-    expect(cluster.objectStore.names().join()).not.to.include('.key-');
-
-    older.delete('b');
-    await b.stop();
-    await b.start();
-    await archiveWrite(a);
-    await a.stop();
-    await a.start();
-    await cluster.machine('c', { follow: a.url }).start();
-    await untilFailing(a, 'log-format');
   });
 });

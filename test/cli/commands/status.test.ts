@@ -128,7 +128,7 @@ describe('status', () => {
       ]);
     });
 
-    it('takes a node of an older release, which reports nothing about failover', async () => {
+    it('takes a node that reports nothing about failover', async () => {
       await run(await primary(failoverStatus(DOWN)), await replica(undefined));
       expect(context.said.stderr).to.equal(
         'automatic failover is not possible now: the arbiter refuses connections\n',

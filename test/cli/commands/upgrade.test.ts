@@ -6,9 +6,9 @@ import { startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { createTestContext } from '../test-context.ts';
 
 describe('shiplog upgrade finish --force --dry-run', () => {
-  async function dryRunBeside(older: string, isConnected: boolean, format = 'pages'): Promise<string> {
+  async function dryRunBeside(older: string, isConnected: boolean): Promise<string> {
     const status = {
-      formats: { allowed: [], waiting: [format], olderNodes: [older] },
+      formats: { allowed: [], waiting: ['pages'], olderNodes: [older] },
       followers: [{ nodeId: older, name: older, connected: isConnected, lagOperations: 0 }],
     };
     const node = await startFakeNode(tableRoute({ status, members: () => [node.url] }));
@@ -29,13 +29,8 @@ describe('shiplog upgrade finish --force --dry-run', () => {
   });
 
   it('passes over an older replica that is offline and no member', async () => {
-    expect(await dryRunBeside('reader', false)).to.include('can be finished');
-  });
-
-  it('warns of release 0.30 only a cluster that is as old', async () => {
-    expect(await dryRunBeside('reader', false)).to.include('0.30 reports no error');
-    expect(await dryRunBeside('reader', false, 'expiryBuckets'))
-      .to.include("can't downgrade")
-      .and.not.include('0.30');
+    expect(await dryRunBeside('reader', false))
+      .to.include('can be finished')
+      .and.include("can't downgrade");
   });
 });

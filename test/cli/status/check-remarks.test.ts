@@ -65,7 +65,7 @@ describe('the checks in shiplog status', () => {
 
   for (const [what, replica] of Object.entries({
     'an untried check': { checks: [...HOLDING, untriedCheck('disk-speed')] },
-    'an earlier release': { checks: undefined },
+    'hidden checks': { checks: undefined },
     'a member that was not heard': { nodeId: 'another' },
   })) {
     it(`take ${what} as no proof`, async () => {

@@ -23,11 +23,10 @@ describe("the cluster's facts in a client", () => {
     expect(await client.now()).to.be.within(1e9, 1e9 + 60_000);
   });
 
-  it('allow the formats that the node names, and none on an older node', async () => {
+  it('allow the formats that the node names', async () => {
     const client = clientOf({ '/mget': () => Response.json({ ...FACTS, allowedFormats: ['pages'] }) });
-    const older = clientOf({ '/mget': () => Response.json(FACTS) });
-    const asked = [client.allowsFormat('pages'), client.allowsFormat('other'), older.allowsFormat('pages')];
-    expect(await Promise.all(asked)).to.deep.equal([true, false, false]);
+    const asked = [client.allowsFormat('pages'), client.allowsFormat('other')];
+    expect(await Promise.all(asked)).to.deep.equal([true, false]);
   });
 
   it('let a fresh read accept a lone primary behind such a proxy', async () => {
@@ -40,7 +39,6 @@ describe("the cluster's facts in a client", () => {
   });
 
   for (const [reason, refusal] of Object.entries({
-    'the node is of an older release': () => problem(400, 'unknown-parameter'),
     'the token may only monitor': () => problem(403, 'scope-required'),
     'a proxy passes only GET': () => new Response('Method Not Allowed', { status: 405 }),
   })) {

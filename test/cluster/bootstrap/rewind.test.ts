@@ -251,10 +251,7 @@ describe('an old primary that rewinds', () => {
 
   describe('takes a snapshot instead', () => {
     const answers: Record<string, [path: string, handler: TransportHandler]> = {
-      'is an older release': [
-        '/peer/rows',
-        () => Promise.reject(new ShiplogError('no-such-route', 'unknown')),
-      ],
+      'refuses the route': ['/peer/rows', () => Promise.reject(new ShiplogError('no-such-route', 'unknown'))],
       'keeps sending rows that it was not asked for': [
         '/peer/rows',
         async () => {

@@ -87,7 +87,7 @@ describe('the writes that a replica forwards', () => {
     expect(hasEnded).to.equal(true);
   });
 
-  it('use separate requests if the primary is too old for the channel', async () => {
+  it("use separate requests if the channel's route is refused", async () => {
     const cluster = new MemoryCluster(1, (node) => {
       const handler = handlerOf(node);
       return (request) =>

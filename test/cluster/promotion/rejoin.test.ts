@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { readSalvage } from '../../faults/scenarios/journal.ts';
@@ -15,15 +16,19 @@ import {
 import { executeSingle } from '../../support/execute.ts';
 
 describe('a node that rejoins', () => {
-  for (const isOlder of [false, true]) {
-    const title = isOlder
-      ? 'asks an older primary again where its snapshot is from before the fork, until a newer one comes'
+  for (const ignoresMin of [false, true]) {
+    const title = ignoresMin
+      ? 'asks again where its snapshot is from before the fork, until a newer one comes'
       : 'takes no snapshot from before the fork, though one is at hand';
     it(title, async () => {
       const { cluster, a, b, c } = await threeNodesWithData();
       await cluster.clock.advance(2_000);
       // The file that b makes now is what it hands out for the next five seconds.
-      const asNode = { method: 'HEAD', target: '/snapshot', headers: { prefer: 'undigested' } } as const;
+      const asNode = {
+        method: 'HEAD',
+        target: '/snapshot',
+        headers: { ...OWN_LEVEL_HEADERS, prefer: 'undigested' },
+      } as const;
       const cached = await cluster.clock.until(b.node.peers.serveSnapshot(asNode));
       await a.fill(10, 'shared');
       await untilEqual(cluster, a, b, c);
@@ -33,14 +38,14 @@ describe('a node that rejoins', () => {
       cluster.network.listen(b.url, async (request) => {
         if (request.target === '/peer/rows') throw new ShiplogError('no-such-route', request.target);
         if (!request.target.startsWith('/snapshot')) return await handlerOf(b.node)(request);
-        // One of 0.4.0 does not know `min`.
-        const answer = await handlerOf(b.node)(isOlder ? { ...request, target: '/snapshot' } : request);
+        // A proxy may drop the query.
+        const answer = await handlerOf(b.node)(ignoresMin ? { ...request, target: '/snapshot' } : request);
         handedOut.push(answer.headers['shiplog-position']);
         return answer;
       });
       await a.start();
       await cluster.clock.untilTrue(() => stateOf(a) !== 'bootstrapping' && handedOut.length > 0);
-      expect(handedOut.includes(cached.headers['shiplog-position'])).to.equal(isOlder);
+      expect(handedOut.includes(cached.headers['shiplog-position'])).to.equal(ignoresMin);
       expect(stateOf(a)).to.equal('following');
       await untilEqual(cluster, a, b, c);
       expect(a.get('alone')).to.equal(undefined);

@@ -14,8 +14,8 @@ describe('nodes with an arbiter on a slow link', () => {
   let c: Machine;
   /** The whole round trip is spent on the confirmations of these replicas. */
   let roundTripsMs: Record<string, number>;
-  /** This replica confirms as release 0.18 does. */
-  let outdatedName: string | undefined;
+  /** This replica names no limit for its lease. */
+  let limitedName: string | undefined;
 
   /** Delays each confirmation without holding up the next one, as a long wire does. */
   async function* delayed(body: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
@@ -30,7 +30,7 @@ describe('nodes with an arbiter on a slow link', () => {
     send().catch((error: unknown) => writer.abort(error));
     for await (const { dueMs, chunk } of wire.readable) {
       if (dueMs > nowMs()) await sleep(cluster.clock, dueMs - nowMs());
-      const omitted = name === outdatedName ? { leaseMsMax: undefined, echoMs: undefined } : {};
+      const omitted = name === limitedName ? { leaseMsMax: undefined, echoMs: undefined } : {};
       for (const line of decoder.push(chunk)) yield encodeConfirmation({ ...line, ...omitted });
     }
   }
@@ -41,7 +41,7 @@ describe('nodes with an arbiter on a slow link', () => {
     failoverAfterMs = 5_000,
   ): Promise<void> {
     roundTripsMs = tripsMs;
-    outdatedName = undefined;
+    limitedName = undefined;
     cluster = new ArbitratedCluster(1, (node) => (request) => {
       if (!request.target.startsWith('/peer/confirm')) return handlerOf(node)(request);
       const { from } = cluster.network.live.find(({ target }) => target === request.target)!;
@@ -89,9 +89,9 @@ describe('nodes with an arbiter on a slow link', () => {
     expect(await leaseLeftMs(c)).to.be.within(LEASE_MS + 100, 1_000);
   });
 
-  it('keep the usual lease while a replica of an earlier release is connected', async () => {
+  it('keep the usual lease while a replica that agrees to no longer one is connected', async () => {
     await start(3, { b: 260 });
-    outdatedName = 'b';
+    limitedName = 'b';
     await cluster.clock.advance(1_000);
     expect(await leaseLeftMs(c)).to.be.at.most(LEASE_MS + 50);
   });

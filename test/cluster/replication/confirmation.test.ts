@@ -26,7 +26,7 @@ describe('short confirmation lines', () => {
   const next = { ...first, durableLsn: 4, appliedLsn: 4 };
 
   function linesOf(...confirmations: readonly Confirmation[]): Buffer[] {
-    const encoder = new ConfirmationEncoder({ takesShortLines: true });
+    const encoder = new ConfirmationEncoder();
     return confirmations.map((confirmation) => encoder.encode(confirmation));
   }
 
@@ -38,12 +38,6 @@ describe('short confirmation lines', () => {
     const lines = linesOf({ ...first, leaseRequest: 1, receivedGrant: 1, leaseMsMax: 700, echoMs: 5 }, next);
     expect(lines[1]!.toString()).to.equal('48206e3d 4\n');
     expect(decode(...lines)[1]).to.deep.equal(next);
-  });
-
-  it('are not sent to an upstream that has not asked for them', () => {
-    const encoder = new ConfirmationEncoder({ takesShortLines: false });
-    encoder.encode(first);
-    expect(encoder.encode(next).toString()).to.contain('"durable":4');
   });
 
   it('are not used if anything but the LSN is new', () => {

@@ -41,9 +41,7 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
     primaryNeededAfterLsn: () => undefined,
     keepsStep: () => keepsStep,
     askMembers: () => Promise.resolve(),
-    visibleWriteLevel: () => 1,
     ackBound: () => promised.bound,
-    untilVisible: () => Promise.resolve(),
     onFailed: () => {},
     onConfirmed: () => {
       confirmations += 1;

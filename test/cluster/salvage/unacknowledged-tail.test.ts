@@ -180,7 +180,7 @@ describe('the tail of an old primary', () => {
     await cluster.stopAll();
   });
 
-  it('raises an alert if the new primary is too old to say how it was promoted', async () => {
+  it('raises an alert if the new primary does not say how it was promoted', async () => {
     const pair = await settledPair(STEP);
     await cutOffAndWrite(pair);
     withoutRoutes(pair.cluster, pair.b, '/peer/epoch', '/peer/rows');

@@ -1,11 +1,8 @@
 import { expect } from 'chai';
 import { Wire } from '../../redis/wire.ts';
-import type { Release } from '../../support/previous-version.ts';
 import type { Application } from './mixed-site.ts';
 import { describeUpgrade } from './rolling-upgrade.ts';
 
-/** Its gateways decide all writes themselves, and its nodes run no Redis commands. */
-const EARLIER: Release = { version: '0.32.0', commit: '5b2aa2ba' };
 const SCRIPT = `local n = redis.call('HGET', KEYS[1], 'n') + 1
   redis.call('HSET', KEYS[1], 'n', n)
   return n`;
@@ -53,7 +50,11 @@ class CountingApplication implements Application {
 }
 
 describeUpgrade({
-  earlier: EARLIER,
+  orders: [
+    ['replica', 'primary', 'gateways'],
+    ['gateways', 'primary', 'replica'],
+  ],
+  fixture: 'v0.20/stopped',
   promise: 'gives each count of a shared key once',
   progressPerStep: 30,
   startApplication: (port) => new CountingApplication(port),

@@ -7,11 +7,10 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
-import { rejectionOf } from '../../env/rejection.ts';
 import { eventually } from '../../integration/init/eventually.ts';
 import { BUCKET_ORIGIN, startBucket } from '../../integration/init/site-bucket.ts';
 import { SITE_REQUIREMENTS, Site } from '../../integration/init/site.ts';
-import { checkOut, isInHistory } from '../../support/previous-version.ts';
+import { checkOut, isInHistory, releases } from '../../support/previous-version.ts';
 import { bundleArchive } from '../../support/release-bundle.ts';
 import { requires, skipNaming } from '../../support/requires.ts';
 import { ServerProcess } from '../../support/server-process.ts';
@@ -23,8 +22,7 @@ import {
   importLines,
 } from './million-sessions.ts';
 
-/** The last release that can't encrypt the archive. */
-const OLD = { version: '1.1.0', commit: '9de5484' };
+const OLD = releases()[0]!;
 const NODES = [
   { name: 'node1', address: '10.0.0.1' },
   { name: 'node2', address: '10.0.0.2' },
@@ -81,8 +79,8 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
   it('goes back', async () => {
     await site.type('bin/shiplog init upgrade old.tar.gz');
-    await installGateway('--use-package');
-    await installOnNodes(NODES, '--use-package');
+    await installGateway();
+    await installOnNodes(NODES);
     await expectVersion(OLD.version);
   });
 
@@ -102,14 +100,6 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await typeAndInstall('bin/shiplog init retire-archive-keys');
     await eventually(async () => (await primaryStatus()).archive?.encryption?.oldKeys.length === 0);
     expect((await primaryStatus()).archive).to.include({ gapCount: 0, error: null });
-  });
-
-  it('can no longer go back, and stays on this release', async () => {
-    await site.type('bin/shiplog init upgrade old.tar.gz');
-    const { message } = await rejectionOf(installOnNodes(await inOrder('replica'), '--use-package'));
-    expect(message).to.include('archiveKeyFile is not a known option');
-    await untilAllWorks();
-    await expectVersion(packageJson.version);
   });
 
   it('undoes a mistake from before the upgrade', async () => {
@@ -187,15 +177,16 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await untilReadyToFailOver();
   }
 
-  async function installOnNodes(nodes: readonly Node[], flags = ''): Promise<void> {
+  /** The checkout may still have the version of the previous release, so it too needs `--use-package`. */
+  async function installOnNodes(nodes: readonly Node[]): Promise<void> {
     for (const { address, name } of nodes) {
-      await runScript(address, name, `install.sh ${flags}`);
+      await runScript(address, name, 'install.sh --use-package');
       await untilAllWorks();
     }
   }
 
-  async function installGateway(flags = ''): Promise<void> {
-    await application.during(() => runScript(GATEWAY_HOST, 'client', `install-gateway.sh ${flags}`));
+  async function installGateway(): Promise<void> {
+    await application.during(() => runScript(GATEWAY_HOST, 'client', 'install-gateway.sh --use-package'));
     await untilAllWorks();
   }
 

@@ -49,7 +49,7 @@ export class MixedSite<Each extends Application> {
     await this.untilAllHaveWorked();
   }
 
-  async installOnNodes(program: string, nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
+  async installOnNodes(program: string, nodes: readonly NodeProcess[]): Promise<void> {
     for (const node of nodes) {
       await node.stop();
       node.program = program;

@@ -2,14 +2,9 @@ import { Queue, Worker } from 'bullmq';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { eventually, pause } from '../../support/cluster.ts';
-import { effort } from '../../support/effort.ts';
-import { type Release, releases } from '../../support/previous-version.ts';
 import type { Application } from './mixed-site.ts';
 import { describeUpgrade } from './rolling-upgrade.ts';
 
-/** Its blocked commands wait in the gateways, and its lists have larger pages. */
-const FIRST_WITH_QUEUES: Release = { version: '0.33.0', commit: '13bfbd07' };
-const PREVIOUS = releases()[0]!;
 const SEND_PAUSE_MS = 200;
 /** A worker is busy for this long, so that the workers of the other gateways get jobs too. */
 const JOB_MS = 150;
@@ -86,19 +81,17 @@ class QueueApplication implements Application {
   }
 }
 
-for (const earlier of effort({ quick: [PREVIOUS], full: [PREVIOUS, FIRST_WITH_QUEUES] })) {
-  describeUpgrade({
-    earlier,
-    promise: 'runs each job once',
-    progressPerStep: 3,
-    startApplication: (port) => new QueueApplication(port),
-    async judge(applications) {
-      await Promise.all(applications.map((application) => application.stopSending()));
-      const sentIds = applications.flatMap((application) => application.sentIds);
-      const allDoneIds = (): string[] => applications.flatMap(({ doneIds }) => Object.values(doneIds).flat());
-      await eventually(() => new Set(allDoneIds()).size >= sentIds.length, DRAIN_MS_MAX);
-      expect(applications.flatMap(({ errors }) => errors)).to.deep.equal([]);
-      expect(allDoneIds().sort()).to.deep.equal(sentIds.sort());
-    },
-  });
-}
+describeUpgrade({
+  orders: [['replica', 'primary', 'gateways']],
+  promise: 'runs each job once',
+  progressPerStep: 3,
+  startApplication: (port) => new QueueApplication(port),
+  async judge(applications) {
+    await Promise.all(applications.map((application) => application.stopSending()));
+    const sentIds = applications.flatMap((application) => application.sentIds);
+    const allDoneIds = (): string[] => applications.flatMap(({ doneIds }) => Object.values(doneIds).flat());
+    await eventually(() => new Set(allDoneIds()).size >= sentIds.length, DRAIN_MS_MAX);
+    expect(applications.flatMap(({ errors }) => errors)).to.deep.equal([]);
+    expect(allDoneIds().sort()).to.deep.equal(sentIds.sort());
+  },
+});

@@ -1,13 +1,22 @@
-/** Upgrades a pair and its three gateways one by one, while an application works through each gateway. */
-import { TestCluster, eventually } from '../../support/cluster.ts';
-import { effort } from '../../support/effort.ts';
-import { type Release, isInHistory } from '../../support/previous-version.ts';
+/** Upgrades a pair of the previous release and its three gateways one by one, under load on each gateway. */
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { shiplog } from '../../cli/shiplog-process.ts';
+import { TestCluster } from '../../support/cluster.ts';
+import { isInHistory, releases } from '../../support/previous-version.ts';
 import { LAUNCHER } from '../../support/program.ts';
 import { skipNaming } from '../../support/requires.ts';
 import { type Application, MixedSite } from './mixed-site.ts';
 
+/** A node is named by the role that it has at the start. */
+type Step = 'replica' | 'primary' | 'gateways';
+
 export interface UpgradeTest<Each extends Application> {
-  readonly earlier: Release;
+  /** Each order is one test. */
+  readonly orders: readonly (readonly Step[])[];
+  /** The primary starts on this directory of `test/fixtures`, so that the pair has an unfinished upgrade. */
+  readonly fixture?: string;
   /** Begins the title of each test. */
   readonly promise: string;
   /** Each application has to make this much progress after each step. */
@@ -16,39 +25,46 @@ export interface UpgradeTest<Each extends Application> {
   readonly judge: (applications: readonly Each[]) => Promise<void>;
 }
 
+const PREVIOUS = releases()[0]!;
+const FIXTURES = join(import.meta.dirname, '../../fixtures');
+
 export function describeUpgrade<Each extends Application>(test: UpgradeTest<Each>): void {
-  describe(`an upgrade from ${test.earlier.version} under load on three gateways`, () => {
+  describe(`an upgrade from ${PREVIOUS.version} under load on three gateways`, () => {
     let site: MixedSite<Each>;
 
     beforeEach(async function () {
-      if (!isInHistory(test.earlier)) {
-        skipNaming(this, `needs commit ${test.earlier.commit}, which a shallow clone lacks`);
+      if (!isInHistory(PREVIOUS)) {
+        skipNaming(this, `needs commit ${PREVIOUS.commit}, which a shallow clone lacks`);
       }
-      site = new MixedSite(await TestCluster.create(), test.earlier, test.progressPerStep);
+      const cluster = await TestCluster.create();
+      site = new MixedSite(cluster, PREVIOUS, test.progressPerStep);
+      if (test.fixture !== undefined) {
+        cpSync(join(FIXTURES, test.fixture), join(cluster.directory, 'a'), { recursive: true });
+      }
       await site.startNodes();
       await site.startApplications((port) => test.startApplication(port));
     });
     afterEach(() => site?.dispose());
 
-    const upgradeNodes = () => site.installOnNodes(LAUNCHER);
-    const upgradeGateways = () => site.installOnGateways(LAUNCHER);
-    // The manual recommends the first order.
-    const orders = [
-      { name: 'nodes', steps: [upgradeNodes, upgradeGateways] },
-      { name: 'gateways', steps: [upgradeGateways, upgradeNodes] },
-    ];
-    for (const { name, steps } of effort({ quick: orders.slice(0, 1), full: orders })) {
-      it(`${test.promise}, with the ${name} first`, async () => {
-        for (const step of steps) await step();
-        await eventually(runsCommandsOnPrimary, 40_000);
+    for (const order of test.orders) {
+      it(`${test.promise}, in the order ${order.join(', ')}`, async () => {
+        const [replica, primary] = site.nodes;
+        expect((await waitingFormats()).length > 0).to.equal(test.fixture !== undefined);
+        for (const step of order) {
+          if (step === 'gateways') await site.installOnGateways(LAUNCHER);
+          else await site.installOnNodes(LAUNCHER, [step === 'primary' ? primary! : replica!]);
+        }
+        const finish = await shiplog(['upgrade', 'finish', '--url', site.nodes.map(({ url }) => url).join()]);
+        expect(finish.code, finish.stderr).to.equal(0);
+        expect(await waitingFormats()).to.deep.equal([]);
         await site.untilAllHaveWorked();
         await test.judge(site.applications);
       });
     }
 
-    async function runsCommandsOnPrimary(): Promise<boolean> {
-      const answers = await Promise.all(site.nodes.map((node) => node.request('GET', '/metrics')));
-      return answers.some(({ body }) => /^shiplog_redis_transactions_total [1-9]/m.test(body));
+    async function waitingFormats(): Promise<readonly string[]> {
+      const statuses = await Promise.all(site.nodes.map((node) => node.status()));
+      return statuses.flatMap(({ formats }) => formats!.waiting);
     }
   });
 }

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { restore, stub } from 'sinon';
-import { OWN_WRITE_LEVEL } from '../../../lib/protocol/write-level.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -22,6 +21,8 @@ describe('/mget with facts=true', () => {
       timeMs: server.memory.clock.wallMs(),
       failover: null,
       allowedFormats: ['renewals', 'pages', 'expiryBuckets'],
+      hasRedisRoute: true,
+      lowestWriteLevel: 14,
       values: [],
     });
   });
@@ -35,15 +36,6 @@ describe('/mget with facts=true', () => {
       failover: { isPaused: true },
       values: [{ key: 'none', value: null }],
     });
-  });
-
-  it('tells the lowest write level that a member has reported', async () => {
-    const { report } = server.node;
-    const member = { nodeId: 'a', name: 'a', url: 'http://a' };
-    const status = { ...report.status(), members: [member, { ...member, writeLevel: 8 }] };
-    expect(await read('?facts=true', [])).to.include({ lowestWriteLevel: OWN_WRITE_LEVEL });
-    stub(report, 'status').returns(status);
-    expect(await read('?facts=true', [])).to.include({ lowestWriteLevel: 8 });
   });
 
   it('changes nothing for other reads', async () => {

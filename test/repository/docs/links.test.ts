@@ -15,7 +15,7 @@ interface Link {
 
 const PROJECT = resolve(import.meta.dirname, '../../..');
 const PAGES = globSync('docs/**/*.md', { cwd: PROJECT });
-const FIRST_STABLE = { version: '1.0.0', commit: 'd26fed80' };
+const OLDEST_PEER = { version: '1.2.0', commit: '94bfe758' };
 
 describe('links to the manual', () => {
   it('lead from every document to files and headings that exist', () => {
@@ -31,9 +31,9 @@ describe('links to the manual', () => {
     expect(pointers.filter(isBroken)).to.deep.equal([]);
   });
 
-  it('resolve in the alerts, the dashboard and the units that users have copied from 1.0.0', function () {
-    if (!isInHistory(FIRST_STABLE)) this.skip();
-    const { commit } = FIRST_STABLE;
+  it('resolve in the alerts, the dashboard and the units that users have copied from 1.2.0', function () {
+    if (!isInHistory(OLDEST_PEER)) this.skip();
+    const { commit } = OLDEST_PEER;
     const monitoring = git('grep', '-h', '', commit, '--', 'config/prometheus', 'config/grafana');
     const units = git('grep', '-h', '^Documentation=', commit, '--', 'config/systemd');
     const pointers = pointersIn(commit, monitoring + units);

@@ -32,7 +32,7 @@ describe('judgeOldTokens', () => {
     expect(kindsOf([use(0, 'node2', 'embedded'), use(null)], 'replication')).to.deep.equal(['in-use']);
   });
 
-  it('does not rely on a node that is too old, has other tokens, or has just started', () => {
+  it('does not rely on a node that lists no tokens, has other tokens, or has just started', () => {
     expect(kindsOf(undefined)).to.deep.equal(['unknown']);
     expect(kindsOf([use(null), use(0), use(0)])).to.deep.equal(['unknown']);
     expect(kindsOf([use(null), use(0)], 'client-write', 5_000)).to.deep.equal(['unknown']);

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { obstacleToRestart, planHandover } from '../../../lib/tools/installer/restart-readiness.ts';
 import type { StatusDocument } from '../../../lib/client/admin/status-document.ts';
+import { oldReleaseMessage } from '../../../lib/protocol/old-release.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 
 describe('obstacleToRestart', () => {
@@ -25,6 +26,9 @@ describe('obstacleToRestart', () => {
       { nodeId: 'x' },
       undefined,
     ],
+    ['accepts a last node of an old release', { version: '1.1.0' }, { version: '1.10.0' }, undefined],
+    ['refuses beside release 1.1', {}, { version: '1.1.0' }, oldReleaseMessage('the node b')],
+    ['refuses beside release 0.34', {}, { version: '0.34.0' }, oldReleaseMessage('the node b')],
     ['waits for a primary', { state: 'fenced' }, {}, 'no primary answers'],
     ['waits for a silent member', {}, { nodeId: 'x' }, 'b does not answer'],
     ['waits for a snapshot', {}, { state: 'bootstrapping' }, 'b is bootstrapping'],
@@ -61,7 +65,7 @@ describe('planHandover', () => {
     expect(successorWith({ successorId: 'c', isPaused: true })).to.equal('c');
   });
 
-  it('leaves the choice of an earlier release to its stop, or during a pause to the operator', () => {
+  it('leaves the choice to the stop of a primary that names none, or during a pause to the operator', () => {
     expect(successorWith({ isPaused: false })).to.equal(undefined);
     expect(() => successorWith({ isPaused: true })).to.throw('names no successor');
   });

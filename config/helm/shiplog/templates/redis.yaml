@@ -4,8 +4,6 @@
 {{- $passwordSecret := (.Values.redis.password).existingSecret }}
 {{- $tlsSecret := include "shiplog.redisTlsName" . }}
 {{- $nodesTlsSecret := include "shiplog.tlsName" . }}
-{{- /* The gateway of releases 0.23 to 0.25 has no metrics, and image.tag may pin one of them. */}}
-{{- $hasMetrics := not (regexMatch "^v?0[.]2[345][.]" (toString .Values.image.tag)) }}
 {{- $urls := list }}
 {{- range until (int .Values.replicas) }}
 {{- $urls = append $urls (include "shiplog.podUrl" (list $ (printf "%s-%d" (include "shiplog.name" $) .))) }}
@@ -44,9 +42,7 @@ spec:
             - {{ printf "--host=%s" .Values.listenAddress | quote }}
             - --token-file=/etc/shiplog/token
             - --password-file=/etc/shiplog/{{ if $passwordSecret }}password{{ else }}token{{ end }}
-            {{- if $hasMetrics }}
             - --metrics-port=9121
-            {{- end }}
             {{- with .Values.redis.memory }}
             - --memory={{ . }}
             {{- end }}
@@ -66,7 +62,6 @@ spec:
           ports:
             - { name: redis, containerPort: 6379 }
             - { name: metrics, containerPort: 9121 }
-          {{- if $hasMetrics }}
           # Neither probe depends on the cluster: in an outage, clients get an error that names the cause.
           readinessProbe:
             httpGet: { path: /healthz, port: metrics }
@@ -75,10 +70,6 @@ spec:
             httpGet: { path: /healthz, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
-          {{- else }}
-          readinessProbe:
-            tcpSocket: { port: redis }
-          {{- end }}
           {{- with .Values.shutdownDelaySeconds }}
           # The gateway accepts connections until the Service has stopped sending them.
           lifecycle:

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { LOW_THRESHOLDS_VARIABLE } from '../../../../lib/storage/table/thresholds.ts';
-import { WRITE_KINDS } from '../../../../lib/protocol/write-level.ts';
 import type { NodeProcess } from '../../../support/node-process.ts';
 import type { Finding } from '../checks/history-check.ts';
 import { readTable } from '../checks/table-reader.ts';
@@ -48,11 +47,7 @@ export class BulkKeys {
   async judge(primary: NodeProcess): Promise<readonly Finding[]> {
     const deadlineMs = performance.now() + SETTLED_WITHIN_MS;
     for (;;) {
-      const { rows, format } = await readTable(
-        primary.url,
-        await primary.visibleLsn(),
-        this.#context.workbench,
-      );
+      const { rows } = await readTable(primary.url, await primary.visibleLsn(), this.#context.workbench);
       const findings = [...this.#mustExist].flatMap(([key, mustExist]): Finding[] => {
         if (mustExist === undefined || mustExist === rows.has(key)) return [];
         return [
@@ -63,15 +58,8 @@ export class BulkKeys {
           },
         ];
       });
-      const hasFormat = format >= WRITE_KINDS.expiryBuckets.level === this.#isLow;
-      const isSettled = hasFormat && !findings.some(({ key }) => key.includes('/brief/'));
-      if (isSettled) return findings;
-      if (performance.now() > deadlineMs) {
-        if (!hasFormat) {
-          throw new Error(`the table has format ${format}, so the thresholds are not those of the campaign`);
-        }
-        return findings;
-      }
+      const isSettled = !findings.some(({ key }) => key.includes('/brief/'));
+      if (isSettled || performance.now() > deadlineMs) return findings;
       await sleep(200);
     }
   }

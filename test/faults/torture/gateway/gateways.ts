@@ -5,7 +5,7 @@ import { createWriteStream } from 'node:fs';
 import { Redis, type RedisOptions } from 'ioredis';
 
 import { freePort } from '../../../support/free-port.ts';
-import { type Release, checkOut, releases } from '../../../support/previous-version.ts';
+import { checkOut, releases } from '../../../support/previous-version.ts';
 import { ServerProcess } from '../../../support/server-process.ts';
 import type { ArbitratedCluster } from '../rig/arbitrated-cluster.ts';
 import type { Workbench } from '../rig/workbench.ts';
@@ -15,8 +15,6 @@ import { LAUNCHER } from '../../../support/program.ts';
 
 /** A collection of more than twice this size gets pages. */
 const PAGE_FLAGS = ['--page-size', '64'];
-const LAST_VERSION_WITHOUT_PAGES = '0.30.0';
-const LAST_RELEASE_WITHOUT_WAIT_QUEUES: Release = { version: '0.33.0', commit: '13bfbd07' };
 
 type ConnectOptions = Pick<RedisOptions, 'db' | 'lazyConnect' | 'retryStrategy' | 'enableReadyCheck'>;
 
@@ -44,13 +42,6 @@ export interface SiteGateways {
   readonly tenant: LocalGateway;
   /** Runs the last release. */
   readonly previous: LocalGateway;
-  /** Runs the release before the last. */
-  readonly oldest: LocalGateway;
-  /**
-   * Runs the release whose blocked commands register no waiter on the primary. Only `TORTURE_OLD_QUEUES`
-   * starts it.
-   */
-  readonly withoutWaitQueues: LocalGateway | undefined;
   /** Starts a further gateway, which treats every script as a large one. Its user may kill it. */
   readonly startForLargeScripts: () => Promise<LocalGateway>;
 }
@@ -69,7 +60,7 @@ export async function startGateways(
     const tokenFile = name === 'tenant' ? tokenFiles.tenant : tokenFiles.admin;
     return ServerProcess.start({
       command: [...program, 'redis', ...common, '--token-file', tokenFile, ...flags],
-      // An earlier release would refuse `--no-password`.
+      // Release 1.2 would refuse `--no-password`.
       variables: { SHIPLOG_NO_PASSWORD: 'true' },
       onSpawn: (child) => adopt(name, child, workbench),
       isReady: (output) => output.includes('listens at'),
@@ -80,31 +71,23 @@ export async function startGateways(
     const server = await start(name, [program], ['--port', String(port), ...flags]);
     return { name, server, port, connect: (options) => new Redis({ ...options, host: '127.0.0.1', port }) };
   };
-  const released = (release: Release, name = release.version): Promise<LocalGateway> => {
-    const { version } = release;
-    const program = checkOut(release, workbench.path(`release-${name}`));
-    return local(name, program, version === LAST_VERSION_WITHOUT_PAGES ? [] : PAGE_FLAGS);
-  };
   const distant = async (name: string): Promise<RemoteGateway> => {
     const { address, launcher } = await network.addMachine();
     const path = workbench.path(`${name}.sock`);
     const server = await start(name, [...launcher, LAUNCHER], ['--socket', path, ...PAGE_FLAGS]);
     return { name, server, address, connect: (options) => new Redis({ ...options, path }) };
   };
-  const [one, two, remote, tenant, previous, oldest, withoutWaitQueues] = await Promise.all([
+  const previousRelease = releases()[0]!;
+  const [one, two, remote, tenant, previous] = await Promise.all([
     local('one'),
     local('two'),
     distant('three'),
     local('tenant', LAUNCHER, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
-    released(releases()[0]!),
-    released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
-    process.env['TORTURE_OLD_QUEUES']
-      ? released(LAST_RELEASE_WITHOUT_WAIT_QUEUES, 'without-line')
-      : undefined,
+    local(previousRelease.version, checkOut(previousRelease, workbench.path('previous-release'))),
   ]);
   const startForLargeScripts = (): Promise<LocalGateway> =>
     local('scripts', LAUNCHER, ['--script-batch-keys', '0']);
-  return { current: [one, two], remote, tenant, previous, oldest, withoutWaitQueues, startForLargeScripts };
+  return { current: [one, two], remote, tenant, previous, startForLargeScripts };
 }
 
 /** Returns the gateways that share the site's keys, and know queues and messages. */

@@ -207,13 +207,6 @@ describe('the recipes', () => {
             undefined,
           ]);
         });
-
-        it('lists the keys of a node that does not know bytes', async () => {
-          const page = JSON.stringify({ keys: [{ key: 'a', value: 'v' }] });
-          const node = await scripted(problem(400, 'unknown-parameter'), success(page));
-          expect(await connect({ urls: [node.url] }).call('list', 'a')).to.deep.equal([['a', hexOf('v')]]);
-          expect(node.requests.map(({ query }) => query['bytes'])).to.deep.equal(['base64', undefined]);
-        });
       });
 
       describe('a watch', () => {

@@ -26,8 +26,6 @@ export interface ConsumerOptions {
   readonly gateway: Gateway;
   /** Another client of the same gateway. */
   readonly witness: LedgerClient;
-  /** False for a gateway of release 0.33, whose later pops may overtake a job that it returns. */
-  readonly keepsOrder: boolean;
   readonly kind: QueueKind;
   readonly key: string;
   /** An impatient consumer ends each wait soon, by a timeout or a half-close. Any other waits for ever. */
@@ -93,7 +91,7 @@ export class Consumer {
 
   /** Returns false if the consumer has left its connection. */
   async #dequeue(redis: Redis): Promise<boolean> {
-    const { gateway, keepsOrder, kind, key, isImpatient, random } = this.#options;
+    const { gateway, kind, key, isImpatient, random } = this.#options;
     const timeoutMs = TIMEOUT_MS_MIN + random.below(TIMEOUT_MS_MAX - TIMEOUT_MS_MIN);
     const halfCloses = isImpatient && random.chance(HALF_CLOSE_SHARE);
     const hasTimeout = isImpatient && !halfCloses;
@@ -125,7 +123,7 @@ export class Consumer {
     } else if (isCounted) {
       const isInDoubt = reply !== null && hasLeft && call.departure !== 'half-close';
       const barrier = { gateway: gateway.name, sinceMs: hasLeft ? seenMs : answeredMs };
-      this.misses.push({ sentMs, ...(isInDoubt && { goneMs: seenMs }), ...(keepsOrder && { barrier }) });
+      this.misses.push({ sentMs, ...(isInDoubt && { goneMs: seenMs }), barrier });
     }
     if (reply instanceof ReplyError || (reply instanceof Error && !hasLeft)) throw reply;
     if (reply === null && !hasTimeout && !hasLeft) throw new Error(`${name} without a timeout answered nil`);

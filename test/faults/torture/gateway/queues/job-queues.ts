@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { within } from '../../rig/within.ts';
-import { type Gateway, queueingGatewaysOf } from '../gateways.ts';
+import { queueingGatewaysOf } from '../gateways.ts';
 import type { LedgerClient } from '../pages/ledger-client.ts';
 import { type Lane, insist } from '../site/lane.ts';
 import { Consumer, QUEUE_DATABASE } from './consumer.ts';
@@ -56,7 +56,8 @@ interface Clients {
 type UsedQueue = Queue & QueueHistory & { readonly waits: readonly Wait[] };
 
 export async function useQueues(lane: Lane): Promise<void> {
-  const connect = (): readonly LedgerClient[] => lane.connect(QUEUE_DATABASE, gatewaysOf(lane));
+  const connect = (): readonly LedgerClient[] =>
+    lane.connect(QUEUE_DATABASE, queueingGatewaysOf(lane.gateways));
   const witnesses = connect();
   const reader = witnesses[0]!;
   const used: UsedQueue[] = [];
@@ -89,13 +90,6 @@ export async function useQueues(lane: Lane): Promise<void> {
   );
 }
 
-function gatewaysOf({ gateways }: Lane): Gateway[] {
-  return [
-    ...queueingGatewaysOf(gateways),
-    ...(gateways.withoutWaitQueues ? [gateways.withoutWaitQueues] : []),
-  ];
-}
-
 /** Keeps writing through each gateway, and returns the times in which all of them could. */
 async function probe({ repeat, slowness }: Lane, clients: readonly LedgerClient[]): Promise<Span[]> {
   const probes = clients.map(async (client) => {
@@ -112,11 +106,10 @@ async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Qu
   const { random, tally } = lane;
   const temper = random.pick(TEMPERS);
   const consumers = Array.from({ length: 1 + random.below(CONSUMERS_MAX) }, () => {
-    const gateway = random.pick(gatewaysOf(lane));
+    const gateway = random.pick(queueingGatewaysOf(lane.gateways));
     const witness = witnesses.find(({ gatewayName }) => gatewayName === gateway.name)!;
     const isImpatient = temper === 'impatient';
-    const keepsOrder = gateway !== lane.gateways.withoutWaitQueues;
-    return new Consumer({ ...queue, gateway, witness, keepsOrder, isImpatient, random: random.fork() });
+    return new Consumer({ ...queue, gateway, witness, isImpatient, random: random.fork() });
   });
   const pushes: Push[] = [];
   const history = (): UsedQueue => ({

@@ -25,7 +25,7 @@ export interface Miss {
   readonly sentMs: number;
   /** Set if the consumer hung up without reading to the end. The gateway had seen it leave by this time. */
   readonly goneMs?: number;
-  /** Pops that this gateway gets after this time wait for the return. A gateway of release 0.33 makes no such promise. */
+  /** Pops that this gateway gets after this time wait for the return. */
   readonly barrier?: { readonly gateway: string; readonly sinceMs: number };
 }
 

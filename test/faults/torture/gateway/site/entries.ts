@@ -32,17 +32,15 @@ export function newValue(): string {
 
 export async function useEntries(lane: Lane, database: number, entries: readonly Entry[]): Promise<void> {
   const { random, gateways } = lane;
-  const paging = lane.connect(database, [...gateways.current, gateways.previous]);
-  const all = [...paging, ...lane.connect(database, [gateways.oldest])];
+  const clients = lane.connect(database, [...gateways.current, gateways.previous]);
   await Promise.all(
-    entries.map((entry) => {
-      const clients = entry.shape === 'large' ? paging : all;
-      return lane.repeat(PAUSE_MS_MAX, async () => {
+    entries.map((entry) =>
+      lane.repeat(PAUSE_MS_MAX, async () => {
         // Most steps only read, so that the near caches keep the key.
         if (random.chance(0.3)) await write(lane, random.pick(clients), entry);
         await Promise.all(clients.map((client) => read(lane, client, entry)));
-      });
-    }),
+      }),
+    ),
   );
 }
 

@@ -13,8 +13,8 @@ const RELEASE =
   "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 
 export function raceForLocks(lane: Lane): Promise<void> {
-  const { current, previous, oldest } = lane.gateways;
-  const clients = lane.connect(CACHE_DATABASE, [...current, previous, oldest]);
+  const { current, previous } = lane.gateways;
+  const clients = lane.connect(CACHE_DATABASE, [...current, previous]);
   let count = 0;
   return lane.repeat(PAUSE_MS_MAX, async () => {
     const key = `lock:${(count += 1)}`;

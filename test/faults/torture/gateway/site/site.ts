@@ -31,7 +31,6 @@ import { trackKeys } from '../tracking/tracking.ts';
 import { countLostFills } from './fills.ts';
 import type { Lane } from './lane.ts';
 import { raceForLocks } from './locks.ts';
-import { moveByOldestGateway } from './old-moves.ts';
 import { fillQuota } from './quota.ts';
 import { Tally } from './tally.ts';
 
@@ -91,7 +90,6 @@ export class Site implements Disposable {
       countLostFills,
       raceForLocks,
       fillQuota,
-      moveByOldestGateway,
       useQueues,
       useGroups,
       runLargeScripts,

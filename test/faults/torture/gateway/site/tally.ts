@@ -16,7 +16,6 @@ const EVENTS = {
   entryReads: 'judged reads of entries',
   locks: 'locks granted',
   trims: 'removals at a full quota',
-  oldMoves: 'commands of the oldest gateway on ledgers',
   patientQueues: 'queues with patient consumers',
   impatientQueues: 'with impatient ones',
   crashingQueues: 'with crashing ones',
