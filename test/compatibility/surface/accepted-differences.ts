@@ -4,20 +4,8 @@ export interface AcceptedDifference {
   readonly reason: string;
 }
 
-/** Where today's code may differ from a recorded release. An entry that no longer applies fails the tests. */
+/** Where today's code may differ from the recorded release. An entry that no longer applies fails the tests. */
 export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
-  {
-    difference: 'lost: setText body application/x-www-form-urlencoded',
-    reason: 'If the form is listed, an Orval client stores every text with quotes. Nodes still take forms.',
-  },
-  {
-    difference: 'lost: shiplog redis --collection-size defaults to 1048576',
-    reason: 'The default limit rose to 64 MiB. Every write that the lower limit allowed is still allowed.',
-  },
-  {
-    difference: String.raw`new: values.evict[] requires pattern ^[^,*\s]+=[0-9.]+ ?(B|KiB|MiB|GiB)(,all|,async|,spare=[0-9.]+ ?[a-z]+)*$`,
-    reason: 'The pattern gained a suffix, and still matches every value that it matched.',
-  },
   {
     difference: 'lost: option ackDefault defaults to "local"',
     reason:

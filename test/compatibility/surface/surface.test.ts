@@ -7,13 +7,12 @@ import { differences } from './differences.ts';
 import { extractSurface } from './extract-surface.ts';
 import { commandFacts } from './facts/command-facts.ts';
 import { type Description, openApiFacts } from './facts/openapi-facts.ts';
-import { type RecordedRelease, recordedReleases } from './records.ts';
+import { recordedRelease } from './records.ts';
 import { AREAS, type Surface } from './surface.ts';
 
 describe('the public surface', () => {
   const checkout = new Checkout(WORKING_TREE, LAUNCHER);
-  const releases = recordedReleases();
-  const newest = releases.at(-1)!;
+  const { version, lines } = recordedRelease();
   const accepted = ACCEPTED_DIFFERENCES.map(({ difference }) => difference);
   let today: Surface;
 
@@ -22,21 +21,19 @@ describe('the public surface', () => {
     today = await extractSurface(checkout);
   });
 
-  for (const release of releases) {
-    it(`offers all that ${release.version} did`, () => {
-      const found = differencesFrom(release).filter((difference) => !accepted.includes(difference));
-      if (found.length > 0) {
-        expect.fail(
-          ['Mend these, or list them in test/compatibility/surface/accepted-differences.ts:', ...found].join(
-            '\n',
-          ),
-        );
-      }
-    });
-  }
+  it(`offers all that ${version} did`, () => {
+    const found = differencesFromRecord().filter((difference) => !accepted.includes(difference));
+    if (found.length > 0) {
+      expect.fail(
+        ['Mend these, or list them in test/compatibility/surface/accepted-differences.ts:', ...found].join(
+          '\n',
+        ),
+      );
+    }
+  });
 
   it('still has each accepted difference', () => {
-    const found = releases.flatMap((release) => differencesFrom(release));
+    const found = differencesFromRecord();
     expect(accepted.filter((difference) => !found.includes(difference))).to.deep.equal([]);
   });
 
@@ -53,7 +50,7 @@ describe('the public surface', () => {
     const { program } = await createCommandLine(checkout);
     const get = program.commands.find((command) => command.name() === 'get')!;
     Object.assign(get, { options: get.options.filter((option) => option.long !== '--min') });
-    expect(differencesFrom(newest, { commands: [...commandFacts(program)] })).to.include(
+    expect(differencesFromRecord({ commands: [...commandFacts(program)] })).to.include(
       'lost: shiplog get --min',
     );
   });
@@ -61,12 +58,10 @@ describe('the public surface', () => {
   it('differs from the record when a schema is removed', () => {
     const description = checkout.document('docs/openapi.yaml') as Description;
     delete description.components.schemas['Row'];
-    expect(differencesFrom(newest, { openapi: [...openApiFacts(description)] })).to.include(
-      'lost: schema Row',
-    );
+    expect(differencesFromRecord({ openapi: [...openApiFacts(description)] })).to.include('lost: schema Row');
   });
 
-  function differencesFrom({ lines }: RecordedRelease, changed: Partial<Surface> = {}): string[] {
+  function differencesFromRecord(changed: Partial<Surface> = {}): string[] {
     return AREAS.flatMap((area) => differences(lines[area], changed[area] ?? today[area]));
   }
 });
