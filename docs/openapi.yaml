@@ -1310,7 +1310,7 @@ components:
           properties:
             isPaused: { type: boolean }
         hasRedisRoute: { type: boolean, description: 'With `facts=true`, it is present if the node has the inner route for the commands of Redis gateways.' }
-        lowestWriteLevel: { type: integer, description: 'With `facts=true`, the lowest write level that a member of the cluster has reported.' }
+        lowestWriteLevel: { type: integer, description: 'With `facts=true`, the write level of the node, which refuses peers with a lower one.' }
         hasFills: { type: boolean, description: 'With `facts=true`, it is present if a bound of the node has `,async`.' }
         allowedFormats:
           description: With `facts=true`, the stored formats that the cluster allows and that all members know.
@@ -1914,7 +1914,7 @@ components:
         | 503 | `no-primary`, `not-primary` | There is no primary, or it is changing. Retry. |
         | 503 | `read-only-replica` | This replica rejects writes. Send them to the primary. |
         | 503 | `too-few-replicas` | Too few replicas can confirm a write. Retry. |
-        | 503 | `outdated-member` | A member must be upgraded before this kind of write works. |
+        | 503 | `outdated-member` | A node or a gateway runs a release before 1.2.0. |
         | 504 | `ack-timeout` | The write is stored, but too few replicas confirmed it in time. |
         | 504 | `outcome-unknown` | The write may have been carried out. |
         | 504 | `not-shown-yet` | The write was carried out, but this replica lacks it yet. |
