@@ -235,21 +235,6 @@ describe('a Redis collection in the console', () => {
     expect(await page.locator('#editor-note').textContent()).to.include('deleted or replaced');
   });
 
-  it('advises a Redis client if the primary is too old to change a member', async () => {
-    await redis.sadd('early', 'a', 'b');
-    await open('early');
-    const detail = 'POST /redis is not a write that a replica can forward';
-    const json = { status: 404, code: 'no-such-route', title: 'There is nothing at this path', detail };
-    await page.route(
-      '**/redis',
-      (route) => route.fulfill({ status: 404, contentType: 'application/problem+json', json }),
-      { times: 1 },
-    );
-    await button('Remove member a').click();
-    await button('Remove').click();
-    expect(await page.locator('#collection p.bad').textContent()).to.include('use a Redis client');
-  });
-
   it('changes exactly the chosen item of a list, also after it has moved', async () => {
     await redis.rpush('queue', 'twin', '{"id":12345678901234567890}', 'twin');
     await open('queue');

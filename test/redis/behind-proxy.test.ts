@@ -1,4 +1,4 @@
-/** A gateway behind a proxy that passes only the routes of earlier releases. */
+/** A gateway behind a proxy that does not pass `POST /redis`. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { type CannedAnswer, FaultyLink, PROBE } from './faulty-link.ts';

@@ -36,7 +36,7 @@ export function problem(status: number, code: string): CannedAnswer {
  * It records each request as its method, target and body, and can hold it or answer in the node's place.
  */
 export class FaultyLink implements AsyncDisposable {
-  /** This list leaves out the probes. */
+  /** This list leaves out the probes, and the read of facts that follows each. */
   readonly requests: string[] = [];
   probeCount = 0;
   /** Returns an answer for a request that must not reach the node. */
@@ -48,6 +48,7 @@ export class FaultyLink implements AsyncDisposable {
   /** The next answer that matches is lost with its connection. */
   losesAnswer: RegExp | undefined;
   readonly #forwarded = new Set<ClientRequest>();
+  #probeReadsDue = 0;
   readonly #nodeUrl: string;
   readonly #path: WritePath;
   readonly #server = createServer(
@@ -60,7 +61,7 @@ export class FaultyLink implements AsyncDisposable {
     this.#nodeUrl = nodeUrl;
   }
 
-  /** For the optimistic path, the link hides that the node has `POST /redis`, so a gateway never asks there. */
+  /** For the optimistic path, the link answers the probe of `POST /redis` with 404, so a gateway never asks there. */
   static async to({ url }: { readonly url: string }, path: WritePath = 'primary'): Promise<FaultyLink> {
     const link = new FaultyLink(url, path);
     await once(link.#server.listen(0, '127.0.0.1'), 'listening');
@@ -106,9 +107,12 @@ export class FaultyLink implements AsyncDisposable {
     const body = await buffer(incoming);
     const isProbe = incoming.url === '/redis' && body.toString() === '{}';
     const text = isProbe ? PROBE : `${incoming.method} ${incoming.url} ${body.toString()}`;
+    const isProbeRead = this.#probeReadsDue > 0 && text.startsWith('POST /mget?facts=true');
     if (isProbe) this.probeCount += 1;
-    else this.requests.push(text);
-    const canned = this.answers(text);
+    else if (!isProbeRead) this.requests.push(text);
+    this.#probeReadsDue += Number(isProbe) - Number(isProbeRead);
+    const canned: CannedAnswer | undefined =
+      isProbe && this.#path === 'optimistic' ? { status: 404, body: '' } : this.answers(text);
     if (canned !== undefined) return void response.writeHead(canned.status, canned.headers).end(canned.body);
     const send = async (): Promise<void> => {
       const { method, headers, url } = incoming;
@@ -119,7 +123,6 @@ export class FaultyLink implements AsyncDisposable {
         return void pipeline(answer, response.writeHead(answer.statusCode!, answer.headers), () => {});
       }
       const answerBody = await buffer(answer);
-      if (this.#path === 'optimistic' && url!.includes('facts=true')) hideRedisRoute(answerBody);
       const respond = async (): Promise<void> =>
         void response.writeHead(answer.statusCode!, answer.headers).end(answerBody);
       if (this.losesAnswer?.test(answerBody.toString()) === true) {
@@ -129,14 +132,7 @@ export class FaultyLink implements AsyncDisposable {
         this.#held.push({ response, send: respond });
       } else await respond();
     };
-    if (this.holds?.test(text) === true) this.#held.push({ response, send });
+    if (!isProbeRead && this.holds?.test(text) === true) this.#held.push({ response, send });
     else await send();
   }
-}
-
-/** Overwrites the fact with spaces, so that the answer keeps its length. */
-function hideRedisRoute(facts: Buffer): void {
-  const member = ',"hasRedisRoute":true';
-  const start = facts.indexOf(member);
-  if (start >= 0) facts.fill(' ', start, start + member.length);
 }

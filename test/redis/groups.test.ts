@@ -162,21 +162,3 @@ describeOnBothPaths('a consumer group', (path) => {
     expect(stream).to.include('max-deleted-entry-id $3 7-0');
   });
 });
-
-describe('the first consumer group', () => {
-  it('waits until all members know its format', async () => {
-    const cluster = await TestCluster.create();
-    try {
-      await using rig = await GatewayRig.start(await cluster.start('node'), { path: 'optimistic' });
-      const facts = { position: '1.c04d-1', timeMs: Date.now(), lowestWriteLevel: 9 };
-      const answer = { status: 200, body: JSON.stringify(facts) };
-      rig.link.answers = (request) => (request.startsWith('POST /mget?facts=true') ? answer : undefined);
-      expect(await rig.wire.call('xgroup', 'create', 's', 'g', '0', 'mkstream')).to.include('on all nodes');
-      expect([await rig.stored('s'), rig.local.log.join()]).to.satisfy(
-        ([stored, log]: string[]) => stored === undefined && log!.includes('consumer groups'),
-      );
-    } finally {
-      await cluster.dispose();
-    }
-  });
-});

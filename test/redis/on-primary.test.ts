@@ -305,7 +305,6 @@ describe('a gateway whose primary decides', () => {
   });
 
   const CLOSED: Readonly<Record<string, CannedAnswer>> = {
-    'an older node': problem(404, 'no-such-route'),
     'a proxy that does not know the route': { status: 404, body: '<html>Not Found</html>' },
     'a proxy that forbids it': { status: 403, body: '<html>Forbidden</html>' },
     'a replica that rejects writes': problem(503, 'read-only-replica'),

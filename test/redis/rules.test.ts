@@ -1,6 +1,7 @@
 /** Each test fails without the rule of lib/redis/gateway/README.md that its group names. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { PROBE } from './faulty-link.ts';
 import { GatewayRig, READS, WRITES } from './gateway-rig.ts';
 import { describeOnBothPaths } from './write-paths.ts';
 
@@ -97,7 +98,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
       await rig.sendAndHold('set k first\r\n');
       const impatient = await rig.send('append k impatient\r\n');
       await rig.send('append k patient\r\n');
-      await rig.link.deliver(READS);
+      await rig.link.deliver(path === 'primary' ? new RegExp(PROBE) : READS);
       await rig.link.untilHolding();
       expect(await rig.giveUp(impatient)).to.match(/^-ERR timeout/);
       await rig.link.deliver();

@@ -229,17 +229,6 @@ describe('the wait queue of blocked commands', () => {
       expect(await sender.call('llen', 'jobs')).to.equal(':1');
     });
 
-    it('learns its outcome from a primary that keeps no wait queues', async () => {
-      const { reply } = await block('blpop jobs 0');
-      const body = JSON.stringify({ isRecorded: false, answer: { declined: 'closed' } });
-      const requestCount = rig.countRequests(POLLS);
-      await eventually(async () => rig.countRequests(POLLS) > requestCount);
-      rig.link.answers = (request) => (POLLS.test(request) ? { status: 200, body } : undefined);
-      rig.link.losesAnswer = /"results"/;
-      await sender.call('rpush', 'jobs', 'a', 'b');
-      expect([await reply, await sender.call('llen', 'jobs')]).to.deep.equal(['*2 $4 jobs $1 a', ':1']);
-    });
-
     it('keeps its registration through a replica that forwards, and through a switchover (slow)', async () => {
       const pair = await TestCluster.create();
       try {

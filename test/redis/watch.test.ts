@@ -88,14 +88,4 @@ describeOnBothPaths('WATCH on a missing key', (path) => {
     );
     expect(await exec(rig, CLAIM)).to.equal('*1 +OK');
   });
-
-  it('sends no condition that a member of release 1.0 would refuse', async () => {
-    const facts = { position: '1.c04d-1', timeMs: Date.now(), lowestWriteLevel: 11 };
-    await using old = await GatewayRig.start(node, { path });
-    old.link.answers = (request) =>
-      request.includes('facts=true') ? { status: 200, body: JSON.stringify(facts) } : undefined;
-    await old.wire.call('watch', 'k');
-    expect(await exec(old, ['rpush', 'l', 'x'], ['lpop', 'l'])).to.equal('*2 :1 $1 x');
-    expect(old.link.requests.join()).not.to.match(/absence|ifAbsentSince|force/);
-  });
 });

@@ -58,7 +58,7 @@ export async function readWholeCollection(
         order: 'stored',
         limit: PAGE_MEMBERS_MAX,
         cursor,
-        groups: hasGroups || undefined,
+        ...(hasGroups && { groups: true }),
       });
       if (page === undefined || page.type !== (pages[0] ?? page).type) {
         throw new CodedError('not-found', 'the collection was deleted while it was read');

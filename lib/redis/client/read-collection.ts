@@ -9,7 +9,7 @@ const PAGE_TIMEOUT_MS = 15_000;
 
 /**
  * Reads all members of a Redis collection from one node.
- * @throws the errors of `readWholeCollection`; `damages-collection`; `no-such-route` from an older node.
+ * @throws the errors of `readWholeCollection`; `damages-collection`.
  */
 export function readCollection(
   node: NodeConnection,

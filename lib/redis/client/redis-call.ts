@@ -28,9 +28,8 @@ export const REDIS_PROBE: Call<unknown> = {
   body: '{}',
 };
 
-/** The result is undefined if the primary is of a release that has no wait queues. */
-export function waitQueuePoll(body: string): Call<WaitQueueAnswer | undefined> {
-  const plain = document<{ readonly answer?: WaitQueueAnswer | RedisResponse['answer'] } | null>(REDIS_ROUTE);
+export function waitQueuePoll(body: string): Call<WaitQueueAnswer> {
+  const plain = document<{ readonly answer?: WaitQueueAnswer } | null>(REDIS_ROUTE);
   return {
     ...REDIS_PROBE,
     body,
@@ -40,20 +39,9 @@ export function waitQueuePoll(body: string): Call<WaitQueueAnswer | undefined> {
     lane: 'lock',
     read: (bytes, headers) => {
       const { answer } = plain.read(bytes, headers) ?? {};
-      if (answer === undefined) unexpected('other JSON', 'an answer to a poll');
-      return 'outcomes' in answer ? answer : undefined;
+      return Array.isArray(answer?.outcomes) ? answer : unexpected('other JSON', 'an answer to a poll');
     },
   };
-}
-
-/**
- * Resolves the in-doubt pop of a blocked client that was registered on the primary, by sending the pop as an
- * ordinary request. The primary stores an idempotency record under the registration's id, so the pop has only
- * one outcome.
- */
-export function registrationResolution(id: string, body: string): Call<RedisResult> {
-  const call = redisCall(body, { keys: [], anyKeyUnder: undefined, mayFill: false });
-  return { ...call, idempotencyKey: id, headers: { ...call.headers, [IDEMPOTENCY_RECORD_HEADER]: 'true' } };
 }
 
 export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {

@@ -1,21 +1,37 @@
 /**
- * Finds out whether a URL leads to the route for Redis commands. A proxy may answer a path that it does not know with
- * anything, even with the page that it shows in an outage. So only a node's own answer counts, and a read on an old
- * route tells a closed route from an outage.
+ * Finds out whether a URL leads to a node of a supported release, and to its route for Redis commands. A proxy may
+ * answer a path that it does not know with anything, even with the page that it shows in an outage. So only a node's
+ * own answer counts, and a read tells a closed route from an outage.
  */
 import { isShiplogError } from '../../base/coded-error.ts';
 import type { Call } from '../../client/calls/calls.ts';
+import { EMPTY_READ } from '../../client/routing/cluster-facts.ts';
 import { REDIS_PROBE } from './redis-call.ts';
-import { factsFrom } from '../../client/routing/cluster-facts.ts';
 
-/** A URL is `unreachable` if no node answers there, on any route. */
-export type RouteState = 'open' | 'closed' | 'unreachable';
+/** A URL is `unreachable` if no node answers there, and `outdated` if its cluster has a release before 1.2.0. */
+export type NodeState = 'supported' | 'outdated' | 'unreachable';
+export type RouteState = 'open' | 'closed' | Exclude<NodeState, 'supported'>;
 
-/** @param sendOnce sends a call to the URL, without a retry. */
-export async function probeRedisRoute(
-  sendOnce: <Result>(call: Call<Result>) => Promise<Result>,
-): Promise<RouteState> {
+/** Sends a call to the URL, without a retry. */
+type SendOnce = <Result>(call: Call<Result>) => Promise<Result>;
+
+/** The level that release 1.2.0 states. */
+const SUPPORTED_LEVEL_MIN = 14;
+const LEVEL_READ = EMPTY_READ as Call<{ readonly position?: string; readonly lowestWriteLevel?: number }>;
+
+export async function probeRedisRoute(sendOnce: SendOnce): Promise<RouteState> {
   const answer = await sendOnce(REDIS_PROBE).catch((error: unknown) => error);
-  if (isShiplogError(answer, 'bad-request')) return 'open';
-  return (await factsFrom(sendOnce)) === undefined ? 'unreachable' : 'closed';
+  const node = await probeNode(sendOnce);
+  if (node !== 'outdated' && isShiplogError(answer, 'bad-request')) return 'open';
+  return node === 'supported' ? 'closed' : node;
+}
+
+export async function probeNode(sendOnce: SendOnce): Promise<NodeState> {
+  try {
+    const { position, lowestWriteLevel = 0 } = await sendOnce(LEVEL_READ);
+    if (position === undefined) return 'unreachable';
+    return lowestWriteLevel < SUPPORTED_LEVEL_MIN ? 'outdated' : 'supported';
+  } catch (error) {
+    return isShiplogError(error, 'unknown-parameter') ? 'outdated' : 'unreachable';
+  }
 }

@@ -1,4 +1,4 @@
-/** Decodes a collection in this process, for a node or a proxy that lacks the route for members. */
+/** Decodes a collection in this process, behind a proxy that does not pass the route for members. */
 import { readValue } from '../../client/admin/read-value.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { ReadValue } from '../../client/call-types.ts';

@@ -139,11 +139,12 @@ export class Gateway {
   /**
    * Reads a key and the cluster's time, to detect a wrong URL, a wrong token or an incompatible release
    * early.
-   * @throws the errors of Shiplog's client.
+   * @throws ShiplogError `outdated-member`; the errors of Shiplog's client.
    */
   async tryCluster(): Promise<void> {
     const { cluster, layout } = this.#dependencies.databases.get(0);
     await cluster.read((client) => client.getBytes(layout.prefix, { timeout: '3s' }));
+    await cluster.checkRelease();
     await cluster.nowMs();
   }
 
@@ -260,8 +261,7 @@ export class Gateway {
       ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax, warn })
       : undefined;
     const trackedKeys = new TrackedKeys(clock, nearCache);
-    const breakerDependencies = { clock, log, stats, timeoutMs, closed };
-    const cluster = new Cluster(this.#client, nearCache, prefix, { ...breakerDependencies, warn });
+    const cluster = new Cluster(this.#client, nearCache, prefix, { clock, log, stats, timeoutMs, closed });
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
     const scripts = new ScriptCache();

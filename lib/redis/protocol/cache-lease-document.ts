@@ -57,16 +57,13 @@ export interface CacheLeaseUpdate {
   readonly grantsLease: boolean;
   /** The cluster's time, in ms since 1970. */
   readonly timeMs: number;
-  /**
-   * The gateway's budget for leased keys, as measured by `leasedKeyBytesOf`. Release 0.31 sends neither this
-   * field nor `isPenalized`.
-   */
-  readonly shareBytes?: number;
+  /** The gateway's budget for leased keys, as measured by `leasedKeyBytesOf`. */
+  readonly shareBytes: number;
   /**
    * True while the gateway is denied new leases because it has delayed writes. It should release its current
    * lease.
    */
-  readonly isPenalized?: boolean;
+  readonly isPenalized: boolean;
 }
 
 /** After this response, as after any error, the gateway must drop all its cached keys. */

@@ -27,8 +27,8 @@ export interface CollectionRequest {
   readonly cursor?: string | undefined;
   /** Selects the members that contain this text. The case of ASCII letters does not matter. */
   readonly match?: string | undefined;
-  /** True if the client will follow `groupsCursor`. Nodes up to 0.33 refuse this parameter. */
-  readonly groups?: true | undefined;
+  /** A node of release 1.2.0 needs this to read a whole stream with consumer groups. */
+  readonly groups?: true;
 }
 
 export interface MemberPage {

@@ -8,6 +8,8 @@ export const REDIS_ROUTE = '/redis';
 
 /** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
 export const EVALUATOR_VERSION = 4;
+/** The version of release 1.2.0. A node refuses a gateway that states a lower one. */
+export const EVALUATOR_VERSION_MIN = 4;
 
 /** The size limit of a request. A gateway evaluates larger transactions itself. */
 export const REDIS_BODY_BYTES_MAX = 1024 * 1024;
@@ -27,15 +29,11 @@ export const DISCARDS_HEADER = 'shiplog-discards';
 /**
  * A client's role in a job queue, which decides what it may write when space runs out. A `declared` worker
  * may write anything into the space reserved for workers. A `worker`, which the gateway has detected from its
- * commands, may store the jobs that it has dequeued. A `sender` is any other client. A gateway of release
- * 0.33 sends no role.
+ * commands, may store the jobs that it has dequeued. A `sender` is any other client.
  */
 export type QueueRole = 'declared' | 'worker' | 'sender';
 
-/**
- * The wire format of a `QueueRole`. A node of release 0.34 would reject a third role, but ignores
- * `isDeclared`.
- */
+/** The wire format of a `QueueRole`. */
 export interface RoleFields {
   readonly role?: 'worker' | 'sender' | undefined;
   readonly isDeclared?: boolean | undefined;
@@ -78,7 +76,8 @@ export interface RedisRequest extends RoleFields {
   readonly databaseIndex?: number | undefined;
   /** The key prefix of the gateway's Pub/Sub channels. */
   readonly channelPrefix: string;
-  readonly allowsPages: boolean;
+  /** A node of release 1.2.0 requires this field. */
+  readonly allowsPages: true;
   readonly leafBytes: number;
   readonly collectionBytesMax?: number | undefined;
   readonly transactions: readonly RedisTransaction[];
@@ -91,7 +90,7 @@ export interface RedisRequest extends RoleFields {
 export interface RedisTransaction {
   /** An EVAL has the SHA-1 of its script in place of the source. */
   readonly commands: readonly (readonly string[])[];
-  /** The fields of each key's `Watch`. Release 1.0 ignores `absentSince`. */
+  /** The fields of each key's `Watch`. */
   readonly watched: readonly (readonly [key: string, version: string | null, absentSince?: string])[];
   readonly seed: number;
   readonly respVersion: 2 | 3;
@@ -104,7 +103,7 @@ export interface RedisTransaction {
   readonly isDivisible?: true | undefined;
   /**
    * Whether the client is a declared worker. The request's role can't tell, because several clients may share
-   * it. Gateways up to release 1.0.0 omit this field.
+   * it.
    */
   readonly isDeclared?: boolean | undefined;
   /**
@@ -139,7 +138,7 @@ export interface RedisResults {
   readonly results: readonly (readonly RedisReply[] | null)[];
   /** How each transaction has dequeued elements. Omitted if all entries would be null. */
   readonly takes?: readonly (Dequeue | null)[];
-  /** The size of the elements that each transaction has removed. Release 0.34 and replayed answers omit it. */
+  /** The size of the elements that each transaction has removed. Replayed answers omit it. */
   readonly removedBytes?: readonly number[];
   /** These count the keys that reading commands have found and missed. */
   readonly hits?: number;

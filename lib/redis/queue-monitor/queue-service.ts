@@ -209,7 +209,7 @@ export class QueueService {
     const value = this.#reads.read(key)?.value;
     if (typeof value !== 'string' || groupLinesIn(value) === undefined) return [];
     try {
-      const result = await this.#reads.readCollection(key, { order: 'stored', limit: 1, groups: true });
+      const result = await this.#reads.readCollection(key, { order: 'stored', limit: 1 });
       const groupTimers = timers?.timerOf({ key, type: 'stream' })?.groups;
       const groups = (result?.groups ?? []).map(({ name, lag, pendingCount }) => {
         const sinceMs = lag === 0 ? undefined : groupTimers?.get(JSON.stringify(name))?.sinceMs;

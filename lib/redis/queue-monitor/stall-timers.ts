@@ -3,8 +3,8 @@
  *
  * The timers are updated from the node's committed writes, so they see changes from every source, including
  * gateways, imports and undos. The timer of a list or sorted set restarts when it gets shorter, unless the
- * writer then reports that it has only discarded jobs. So a writer that reports nothing, such as an older
- * gateway, raises no false alarm. The timer of a stream's consumer group restarts when its last delivered id
+ * writer then reports that it has only discarded jobs. So a writer that reports nothing, such as an
+ * import, raises no false alarm. The timer of a stream's consumer group restarts when its last delivered id
  * changes, so trimming the stream does not count as a dequeue. An empty queue has no timer.
  */
 import type { Clock } from '../../env/time/clock.ts';

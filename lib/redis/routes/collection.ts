@@ -58,6 +58,5 @@ export function collectionRequestOf(query: Query): CollectionRequest {
     limit,
     cursor: query.get('cursor'),
     match: query.get('match') || undefined,
-    ...(query.flag('groups') && { groups: true }),
   };
 }

@@ -6,7 +6,9 @@ import { POLL_REGISTRATIONS_MAX, type WaitQueuePoll } from '../protocol/wait-que
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
+import { oldReleaseMessage } from '../../protocol/old-release.ts';
 import {
+  EVALUATOR_VERSION_MIN,
   LEAF_BYTES_MAX,
   REDIS_BODY_BYTES_MAX,
   type RedisRequest,
@@ -26,6 +28,10 @@ export function redisRequestIn({
   end,
 }: ByteRange): RedisRequest & { readonly line?: WaitQueuePoll } {
   const body = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
+  // A gateway would retry `outdated-member` until its timeout. This code reaches its Redis client at once.
+  if (isIntegerIn(body['version'], 1, EVALUATOR_VERSION_MIN - 1)) {
+    throw new ShiplogError('bad-request', oldReleaseMessage('this gateway'));
+  }
   if (!isRequest(body)) throw new ShiplogError('bad-request', "the body is not a gateway's request");
   return body as unknown as RedisRequest;
 }
@@ -36,7 +42,6 @@ function isRequest(body: JsonObject): boolean {
     prefix,
     databaseIndex,
     channelPrefix,
-    allowsPages,
     leafBytes,
     collectionBytesMax = 1,
     role = 'sender',
@@ -49,7 +54,6 @@ function isRequest(body: JsonObject): boolean {
     isPrefix(prefix) &&
     (databaseIndex === undefined || isIntegerIn(databaseIndex, 0, Number.MAX_SAFE_INTEGER)) &&
     isPrefix(channelPrefix) &&
-    typeof allowsPages === 'boolean' &&
     isIntegerIn(leafBytes, 1, LEAF_BYTES_MAX) &&
     isIntegerIn(collectionBytesMax, 1, 4 * LIMITS.valueBytesMax) &&
     isRoleField(role) &&

@@ -225,10 +225,11 @@ export class GatewayServer {
 }
 
 /**
- * Returns true if this error of the first read shows settings that can never work. An unknown host does not:
+ * Returns true if this error of the first read shows settings or nodes that can never work. An unknown host does not:
  * the name of a container appears in DNS only once that container runs.
  */
 export function stopsStart(error: unknown): boolean {
+  if (isShiplogError(error, 'outdated-member')) return true;
   return isMisconfiguration(error) && connectionFailureOf(error) !== 'unknown-host';
 }
 

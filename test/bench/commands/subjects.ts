@@ -22,12 +22,7 @@ export function evaluatorWith(filling: Filling, interpreter: Interpreter): Subje
   const items = new Map<string, StoredItem | undefined>(keys.map((key) => [key, undefined]));
   const pages = new Map<string, string>();
   const listings = Object.assign(new Map<string, Listing>(), { get: () => NO_KEYS });
-  const paging = {
-    isAllowed: true,
-    allowsGroups: true,
-    leafBytes: COMMAND_LIMITS.leafBytes,
-    prefix: 'redis/0/',
-  };
+  const paging = { leafBytes: COMMAND_LIMITS.leafBytes, prefix: 'redis/0/' };
   const rows: Rows = { items, pages, listings, paging, nowMs: Date.now() };
   for (const [key, commands] of Object.entries(filling)) {
     const item = evaluate([{ commands }], rows).writes.get(key);

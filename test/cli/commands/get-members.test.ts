@@ -66,8 +66,7 @@ describe('get of a Redis collection (slow)', () => {
   });
 
   for (const [name, answer] of Object.entries<CannedAnswer>({
-    'an older node': problem(404, 'no-such-route'),
-    "an older release's HAProxy": { status: 404, body: '<html>Not Found</html>' },
+    'a proxy that does not know the route': { status: 404, body: '<html>Not Found</html>' },
     'a proxy that answers with a page': { status: 200, body: '<html>Our shop</html>' },
     'a proxy that answers with other JSON': { status: 200, body: '{}' },
     'a proxy without a backend': { status: 503, body: '<html>Unavailable</html>' },

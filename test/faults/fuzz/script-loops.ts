@@ -25,7 +25,7 @@ class EmptyTable extends Map<string, undefined> {
 const ROWS: Rows = {
   items: new EmptyTable(),
   nowMs: 0,
-  paging: { isAllowed: true, leafBytes: COMMAND_LIMITS.leafBytes, prefix: 'db/' },
+  paging: { leafBytes: COMMAND_LIMITS.leafBytes, prefix: 'db/' },
 };
 
 /** K, L, M and V stand for two keys, a member and a value. */

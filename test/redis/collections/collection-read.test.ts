@@ -12,6 +12,7 @@ import { formatPageIndex, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { POSITION_ZERO } from '../../../lib/protocol/position.ts';
 import { type Value, valueOf } from '../../../lib/protocol/value.ts';
 import { rejectionOf } from '../../env/rejection.ts';
+import { NO_ROOM_PREFIX } from '../evaluator/stored/paged-store.ts';
 
 const LAYOUT = new KeyLayout('site/redis/3/');
 const numbers = (count: number): number[] => [...Array(count).keys()];
@@ -33,7 +34,7 @@ describe('a page of members', () => {
     commands: readonly (readonly string[])[],
     { name = 'k', isPaged = true, leafBytes = 256 } = {},
   ): string {
-    const paging = { isAllowed: isPaged, leafBytes, prefix: LAYOUT.prefix };
+    const paging = { leafBytes, prefix: isPaged ? LAYOUT.prefix : NO_ROOM_PREFIX };
     const transaction = { commands: commands.map((argv) => argv.toSpliced(1, 0, name)) };
     const { writes } = evaluate([transaction], { items: new Map([[name, undefined]]), nowMs: 0, paging });
     const { value, pages } = writes.get(name)!;

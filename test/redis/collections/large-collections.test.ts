@@ -168,18 +168,7 @@ describeOnBothPaths('large collections in the gateway', (path) => {
       expect(await rig.wire.call('sadd', key, ...NAMES)).to.equal(':100');
       expect(await membersOf(key)).to.deep.equal(NAMES);
     }
-  });
-
-  it('begins no pages until the cluster allows them, and then says what to do at the old limit', async () => {
-    await using waiting = await GatewayRig.start(node, { path, leafBytes: LEAF_BYTES, prefix: rig.prefix });
-    const body = JSON.stringify({ values: [], timeMs: Date.now() });
-    waiting.link.answers = (request) => (request.includes('facts=true') ? { status: 200, body } : undefined);
-    await waiting.wire.call('sadd', 'new', ...NAMES);
-    expect(await rig.stored('new')).to.include('member99');
-    expect(await waiting.wire.call('sadd', 'k', 'more')).to.equal(':1');
-    expect(await waiting.wire.call('sadd', 'new', 'x'.repeat(1_100_000))).to.include(
-      'shiplog upgrade finish',
-    );
+    expect(await rig.wire.call('sadd', '\xff', 'x'.repeat(1_100_000))).to.include('a shorter key in UTF-8');
   });
 
   it('refuses a write beyond the limit whole, and counts one from half of it on', async () => {

@@ -1,15 +1,11 @@
-import { join } from 'node:path';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
-import { type Release, checkOut, isInHistory } from '../../support/previous-version.ts';
-import { skipNaming } from '../../support/requires.ts';
 import { problem } from '../faulty-link.ts';
 import { GatewayRig } from '../gateway-rig.ts';
 
-const LAST_RELEASE_WITHOUT_STAGING: Release = { version: '0.34.0', commit: '38d8bbae' };
-/** This is more than a batch takes. With the long suffix, it is also more than a frame takes. */
+/** With the suffix, these names are more than a frame takes. */
 const NAMES = Array.from({ length: 27_000 }, (_, index) => `entry${index}`);
-const LONG_SUFFIX = 'x'.repeat(960);
+const SUFFIX = 'x'.repeat(960);
 const FLUSH_TAG = `
   local count = 0
   for _, name in ipairs(redis.call('smembers', KEYS[1])) do count = count + redis.call('del', name .. ARGV[1]) end
@@ -19,22 +15,14 @@ const TAG_STEP = /^(?!.*"step":"(stage|commit)").*"del":"[^"]*\/tag"/;
 /** A script sends its long keys three times: to read, to lock and to delete them. That is slow on a busy machine. */
 const SCRIPT_MS_MAX = 180_000;
 
-describe('a script whose deletes exceed a frame', () => describeSteps(LONG_SUFFIX));
-describe('a script that exceeds a batch at an older node', () =>
-  describeSteps('', LAST_RELEASE_WITHOUT_STAGING));
-
-function describeSteps(suffix: string, release?: Release): void {
+describe('a script whose deletes exceed a frame', () => {
   let cluster: TestCluster | undefined;
   let node: NodeProcess;
   let rig: GatewayRig;
 
-  before(async function () {
-    if (release !== undefined && !isInHistory(release)) {
-      skipNaming(this, `needs commit ${release.commit}, which a shallow clone lacks`);
-    }
+  before(async () => {
     cluster = await TestCluster.create();
-    const program = release && checkOut(release, join(cluster.directory, 'earlier'));
-    node = await cluster.start('node', {}, program);
+    node = await cluster.start('node');
   });
   after(() => cluster?.dispose());
   beforeEach(async () => {
@@ -43,20 +31,20 @@ function describeSteps(suffix: string, release?: Release): void {
     for (let start = 0; start < NAMES.length; start += 9_000) {
       await rig.wire.call(
         'mset',
-        ...NAMES.slice(start, start + 9_000).flatMap((name) => [name + suffix, 'old']),
+        ...NAMES.slice(start, start + 9_000).flatMap((name) => [name + SUFFIX, 'old']),
       );
     }
   });
   afterEach(() => rig[Symbol.asyncDispose]());
 
   const flush = (ending = 'return count'): Promise<string> =>
-    rig.wire.call('eval', `${FLUSH_TAG} ${ending}`, '1', 'tag', suffix);
+    rig.wire.call('eval', `${FLUSH_TAG} ${ending}`, '1', 'tag', SUFFIX);
 
   it('deletes each key only once, and is logged as not atomic', async () => {
     rig.link.holds = TAG_STEP;
     const reply = flush();
     await rig.link.untilHolding(SCRIPT_MS_MAX);
-    await node.set(`${rig.prefix}0/entry5${suffix}`, 'saved meanwhile');
+    await node.set(`${rig.prefix}0/entry5${SUFFIX}`, 'saved meanwhile');
     await rig.link.deliver();
     expect([await reply, await rig.wire.call('dbsize')]).to.deep.equal([`:${NAMES.length}`, ':1']);
     expect(rig.local.log.join()).to.include('is not atomic, because');
@@ -101,11 +89,11 @@ function describeSteps(suffix: string, release?: Release): void {
     rig.link.holds = TAG_STEP;
     const reply = flush("redis.call('set', 'done', 1)");
     await rig.link.untilHolding(SCRIPT_MS_MAX);
-    await node.set(`${rig.prefix}0/entry5${suffix}`, 'new');
+    await node.set(`${rig.prefix}0/entry5${SUFFIX}`, 'new');
     await Promise.all([rig.link.deliver(), reply]);
-    expect([await rig.wire.call('dbsize'), await rig.stored(`entry5${suffix}`)]).to.deep.equal([':2', 'new']);
+    expect([await rig.wire.call('dbsize'), await rig.stored(`entry5${SUFFIX}`)]).to.deep.equal([':2', 'new']);
   });
-}
+});
 
 describe('a read of more keys than a batch takes', () => {
   it('works as a lone command, and is refused in a transaction', async () => {

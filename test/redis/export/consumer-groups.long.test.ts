@@ -2,7 +2,6 @@
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { fieldsOf } from '../../../lib/redis/import/redis-sequences.ts';
-import { FaultyLink } from '../faulty-link.ts';
 import { startLocalGateway } from '../local-gateway.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { RedisServer } from '../../support/redis-server.ts';
@@ -119,17 +118,6 @@ describe('consumer groups in an import and an export', () => {
     await importFrom(redis.url);
     await run(['export', redis.url, '--prefix', PREFIX]);
     expect(await describeStream(redis.client, 'jobs')).to.deep.equal(original);
-  });
-
-  it('stay behind, with advice, until all members know them', async () => {
-    await addStream(valkey.client, 'jobs', 9);
-    await valkey.client.xadd('plain', '*', 'a', '1');
-    await using link = await FaultyLink.to(node);
-    const answer = { status: 200, body: JSON.stringify({ position: '1.c04d-1', lowestWriteLevel: 9 }) };
-    link.answers = (request) => (request.startsWith('POST /mget?facts=true') ? answer : undefined);
-    const { stderr } = await importFrom(valkey.url, link.url, 5);
-    expect(stderr).to.include('without their consumer groups: "jobs"\n').and.include('on all nodes');
-    expect(await node.get(`${PREFIX}jobs`)).to.include('"lastId":"9-0"');
   });
 
   it('stay behind, with advice, if the stream fits only without them', async () => {

@@ -82,7 +82,7 @@ describe('the reports of a gateway', () => {
   });
 
   for (const [refuser, answer] of Object.entries({
-    'an older node refuses them': problem(404, 'no-such-route'),
+    'a node refuses them': problem(404, 'no-such-route'),
     'a proxy answers them with a page': { status: 200, body: '<html>' },
     'a proxy redirects them': { status: 302, headers: { location: '/login' }, body: '' },
   })) {

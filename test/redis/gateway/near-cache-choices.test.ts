@@ -80,7 +80,16 @@ describe('the choices of the near cache', () => {
   /** Grants each cache lease that the open poll requests. Returns the next poll. */
   async function answer(news: Partial<CacheLeaseUpdate> = {}): Promise<CacheLeasePoll> {
     const lent = open.poll.offers.map(({ key }) => key);
-    open.resolve({ basisId: 'basis', lent, recalls: [], grantsLease: true, timeMs: 0, ...news });
+    open.resolve({
+      basisId: 'basis',
+      lent,
+      recalls: [],
+      grantsLease: true,
+      shareBytes: Infinity,
+      isPenalized: false,
+      timeMs: 0,
+      ...news,
+    });
     await clock.advance(1);
     return open.poll;
   }

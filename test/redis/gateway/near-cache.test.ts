@@ -246,7 +246,7 @@ describeOnBothPaths('the near cache', (path) => {
     ['its token may only read', 'may not write', () => start({ access: { token: READER } })],
     ['it is turned off', '--no-near-cache', () => start({ hasNearCache: false })],
     [
-      'the nodes are too old',
+      'its polls find no route',
       'no-such-route',
       async () => {
         await start();

@@ -63,7 +63,7 @@ describe('a session of import --follow', () => {
       primary: new SitePrimary(address),
       addedPrefix: '',
       mapping: new KeyMapping(''),
-      collections: { bytesMax: undefined, allowsPages: false },
+      collections: { bytesMax: undefined },
       target: target as unknown as FollowTarget,
       notices: new ImportNotices(),
       clock: new RealClock(),

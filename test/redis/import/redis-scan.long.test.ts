@@ -31,7 +31,7 @@ describe('a scan of Redis, while another client writes', () => {
     command: string,
     change: () => Promise<unknown>,
     when: 'before' | 'after' = 'before',
-    { bytesMax, allowsPages }: CollectionRules = { bytesMax: 1_024, allowsPages: true },
+    collections: CollectionRules = { bytesMax: 1_024 },
   ) {
     using connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
     const pipeline = connection.pipeline.bind(connection);
@@ -48,7 +48,7 @@ describe('a scan of Redis, while another client writes', () => {
     const scan = scanEntries(connection, {
       pattern: '*',
       addedPrefix: '',
-      collections: { bytesMax, allowsPages },
+      collections,
       notices,
       clock: new FakeClock(),
     });
@@ -89,7 +89,7 @@ describe('a scan of Redis, while another client writes', () => {
   }
 
   describe('a large set', () => {
-    const rules = { bytesMax: undefined, allowsPages: true };
+    const rules = { bytesMax: undefined };
 
     beforeEach(() => {
       const members = Array.from({ length: 10_001 }, (_, index) => String(index).padStart(110, 'x'));
@@ -105,19 +105,10 @@ describe('a scan of Redis, while another client writes', () => {
         expect((await scanWith('SSCAN', change, 'after', rules)).notices).to.deep.equal([`${notice}: "k"`]);
       });
     }
-
-    it('needs a finished upgrade, or a higher limit', async () => {
-      const scan = (bytesMax?: number) =>
-        scanWith('none', async () => {}, 'after', { bytesMax, allowsPages: false });
-      expect((await scan()).notices.join())
-        .to.include('set larger than 1.0 MiB')
-        .and.include('upgrade finish');
-      expect((await scan(LIMITS.valueBytesMax)).entries[0].pages.size).to.equal(0);
-    });
   });
 
   describe('a list or stream that is read in steps', () => {
-    const rules = { bytesMax: undefined, allowsPages: true };
+    const rules = { bytesMax: undefined };
     const elements = Array.from({ length: 10_001 }, (_, index) => String(index));
     const fills = {
       LRANGE: () =>
@@ -144,16 +135,6 @@ describe('a scan of Redis, while another client writes', () => {
         expect(entries.some(({ key }) => key === 'k')).to.equal(!notice.startsWith('left out'));
       });
     }
-
-    it('is left out if it needs pages before an upgrade is finished', async () => {
-      await redis.client
-        .multi()
-        .del('k')
-        .rpush('k', 'a', 'x'.repeat(LIMITS.valueBytesMax / 8))
-        .exec();
-      const { notices } = await scanWith('none', async () => {}, 'after', { ...rules, allowsPages: false });
-      expect(notices.join()).to.include('list larger than 1.0 MiB').and.include('upgrade finish');
-    });
   });
 
   it('leaves out a value that grows too large after it was measured', async () => {

@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { type Queue, type QueuesDocument, isStuck } from '../../../lib/protocol/queues-document.ts';
-import { documentOf } from '../primary/commands/redis-request.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { LAUNCHER } from '../../support/program.ts';
 import { type GatewayProcess, spawnGateway } from '../gateway-process.ts';
@@ -134,18 +133,6 @@ describe('stuck job queues', () => {
       after(() => runOnPrimary(true));
     });
   }
-
-  it('recover by a removal in a shared request of release 1.0.0, which names no declared worker', async () => {
-    await redis.call('rpush', 'queue:mail', 'a', 'b', 'c', 'd');
-    const send = async (...commands: readonly string[]): Promise<void> => {
-      const transactions = commands.flatMap((command) => documentOf([command]).transactions);
-      const body = JSON.stringify({ ...documentOf([]), prefix: 'shop/7/0/', role: 'sender', transactions });
-      const headers = { 'content-type': 'application/json', 'idempotency-key': commands[0]!.at(-1)! };
-      expect(await primary.request('POST', '/redis', { headers, body })).to.include({ status: 200 });
-    };
-    await expectNoRestartBy('queue:mail', () => send('lrem queue:mail 1 a'));
-    await expectRestartBy('queue:mail', () => send('lrem queue:mail 1 b', 'rpush queue:other job'));
-  });
 
   it("include BullMQ's under any prefix, but no other list named wait", async () => {
     await redis.call('rpush', 'flight:7:wait', 'passenger');

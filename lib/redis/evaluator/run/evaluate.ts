@@ -21,7 +21,7 @@ import { type Wait, Waiters } from './waiters.ts';
 export interface Watch {
   /** The key's last write, or undefined if it was missing. */
   readonly version?: string | undefined;
-  /** Where the log ended if the key was missing. Undefined while a node's release can't check that. */
+  /** Where the log ended if the key was missing. */
   readonly absentSince?: string | undefined;
 }
 

@@ -42,10 +42,7 @@ export function countGroupLines(groups: readonly GroupHeader[]): number {
   return groups.reduce((count, { consumerCount, pendingCount }) => count + consumerCount + pendingCount, 0);
 }
 
-/**
- * Returns the root's JSON fields. `lastId` is deliberately stored as `topId`, so that a release without
- * groups fails to read the stream instead of rewriting it without them.
- */
+/** Returns the root's JSON fields, where `lastId` is stored as `topId`. */
 export function metadataFields(
   lastId: Bytes,
   { entriesAdded, maxDeletedId, groups }: StreamMetadata,

@@ -53,7 +53,7 @@ export function writeMembers(
   );
 }
 
-/** Turns a small sorted set back into one value. It has shrunk, or release 0.34 paged it early. */
+/** Turns a sorted set that is too small for its pages back into one value. */
 function mergePages(tree: MemberTree): WrittenCollection {
   const replacedIds: string[] = [];
   const leaves = tree.leaves((level) => {

@@ -168,7 +168,7 @@ export class Copies {
   }
 
   /** Applies the primary's grants and invalidations. Returns how many leased copies were invalidated. */
-  apply({ lent, recalls, timeMs, shareBytes = Infinity }: CacheLeaseUpdate): number {
+  apply({ lent, recalls, timeMs, shareBytes }: CacheLeaseUpdate): number {
     this.#shareBytes = shareBytes;
     for (const key of lent) {
       const copy = this.#copies.get(key);

@@ -256,7 +256,7 @@ export class NearCache {
     this.#basisId = answer.basisId;
     this.#timeOffsetMs = answer.timeMs - sentMs;
     this.#refusal = undefined;
-    this.#isPenalized = answer.isPenalized === true;
+    this.#isPenalized = answer.isPenalized;
     if (this.#isPenalized) this.#noteLimit(PENALTY);
     if (answer.lent.length > 0) this.#pauseMs = PAUSE_MS_MIN;
     if (answer.grantsLease) {

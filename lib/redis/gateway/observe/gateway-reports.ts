@@ -27,7 +27,7 @@ interface Totals {
 }
 
 const WINDOW_MS = 60_000;
-/** The pause after a node rejects a report. The cause, an older release or a proxy, usually persists. */
+/** The pause after a node rejects a report. The cause, such as a proxy, usually persists. */
 const REFUSED_MS = 60_000;
 const NO_HITS: HitCounts = { hits: 0, misses: 0 };
 

@@ -48,7 +48,7 @@ export function conditionalOperations(
       ...operationOf(layout, key, effect),
       ...conditionOf(effect.dependency, rows.items.get(key)?.position),
       ...(ifAbsentSince !== undefined && { ifAbsentSince }),
-      ...(effect.kind === 'del' && effect.isForced && rows.absences !== undefined && { force: true }),
+      ...(effect.kind === 'del' && effect.isForced && { force: true }),
     };
   });
 }

@@ -28,7 +28,7 @@ export interface ReadRequest {
 export interface FetchedRows extends Omit<Rows, 'pages'> {
   /** True if all rows were read at once, so that they form a consistent snapshot. */
   readonly isSnapshot: boolean;
-  /** The result of `watchedAbsencesOf`. Set it for the commit, but only if `Cluster.tracksDeletes`. */
+  /** The result of `watchedAbsencesOf`. Set it for the commit. */
   readonly absences?: ReadonlyMap<Bytes, string> | undefined;
 }
 

@@ -66,15 +66,11 @@ export class GroupReservation {
   }
 
   /** @throws PreconditionFailed after a conflict. The primary may then have reserved the keys. */
-  async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
+  async send(operations: readonly Operation[], { items }: Rows): Promise<void> {
     const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isRoot(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
-    await this.#send(
-      operations,
-      isWanted && items.size > 0 ? reservationLengthFor(workedMs) : undefined,
-      call,
-    );
+    await this.#send(operations, isWanted && items.size > 0 ? reservationLengthFor(workedMs) : undefined);
   }
 
   /**
@@ -134,12 +130,8 @@ export class GroupReservation {
   }
 
   /** With `lengthMs`, a conflict reserves the keys for that long. */
-  async #send(
-    operations: readonly Operation[],
-    lengthMs: number | undefined,
-    call = this.#options.call,
-  ): Promise<void> {
-    const { database, terms } = this.#options;
+  async #send(operations: readonly Operation[], lengthMs: number | undefined): Promise<void> {
+    const { database, call, terms } = this.#options;
     const keyReservation = lengthMs === undefined ? undefined : { lengthMs, id: this.#granted?.id };
     this.#forget();
     try {

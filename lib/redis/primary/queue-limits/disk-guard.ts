@@ -27,16 +27,16 @@ export class DiskGuard implements CommitCheck {
       if (use === undefined || !shortage.hasRoom(use, groupBytes)) throw shortage.refusal;
     }
     write.mayUseReserve = true;
-    this.#dequeuedJobs.note(flow, write.group.nowMs());
+    this.#dequeuedJobs.note(flow);
   }
 
   #useOf(write: PendingWrite, flow: QueueFlow, shortage: DiskShortage): ReserveUse | undefined {
-    const { change, group, groupBytes } = write;
+    const { change, groupBytes } = write;
     const { addedBytes, aheadBytes } = change.growth();
     if (isDequeue(flow)) return addedBytes > 0 ? 'move' : 'removal';
     if (flow.listKeys.length === 0 && addedBytes === 0) return aheadBytes > 0 ? 'move' : 'removal';
     const hasSpareRoom = shortage.hasRoom('bookkeeping', groupBytes);
-    if (this.#dequeuedJobs.admits(flow, originOf(write).role, group.nowMs(), hasSpareRoom)) return 'return';
+    if (this.#dequeuedJobs.admits(flow, originOf(write).role, hasSpareRoom)) return 'return';
     return flow.listKeys.length === 0 && isBookkeeping(change) ? 'bookkeeping' : undefined;
   }
 }

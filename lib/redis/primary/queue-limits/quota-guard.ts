@@ -47,10 +47,14 @@ export class QuotaGuard implements CommitCheck {
     margin.noteUsage(quota);
     if (quota.usedBytes < TIGHT_SHARE * quota.quotaBytes) return;
     if (!quota.isReached && !mayConcernQueues(write.decision.payload)) return;
-    const nowMs = this.#clock.monotonicMs();
-    const workerWrite = isBatch ? workerWriteOf(write, quota, margin, nowMs) : undefined;
+    const workerWrite = isBatch ? workerWriteOf(write, quota, margin) : undefined;
     if (!quota.isReached) return;
-    write.mayExceedQuota = margin.admits(quota, workerWrite, write.change.growth().addedBytes, nowMs);
+    write.mayExceedQuota = margin.admits(
+      quota,
+      workerWrite,
+      write.change.growth().addedBytes,
+      this.#clock.monotonicMs(),
+    );
   }
 }
 
@@ -59,12 +63,11 @@ function workerWriteOf(
   write: PendingWrite,
   quota: QuotaUsage,
   { dequeuedJobs }: QuotaMargin,
-  nowMs: number,
 ): WorkerWrite | undefined {
   const { isMerged = false, role } = originOf(write);
   const flow = flowOf(write.change);
-  const storesTakenJob = (): boolean => dequeuedJobs.admits(flow, role, nowMs, hasSpareRoom(quota));
-  dequeuedJobs.note(flow, nowMs);
+  const storesTakenJob = (): boolean => dequeuedJobs.admits(flow, role, hasSpareRoom(quota));
+  dequeuedJobs.note(flow);
   if (quota.usedBytes < PUSH_SHARE * quota.quotaBytes) return undefined;
   if (role === 'declared' && usedShareOf(quota) < DECLARED_MARGIN_SHARE) return 'declared';
   if (flow.listKeys.length === 0) {

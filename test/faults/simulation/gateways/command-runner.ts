@@ -39,10 +39,12 @@ export class CommandRunner implements Disposable {
     const { clock } = world;
     const warn = (): void => {};
     const stats = new GatewayStats();
-    const client = new GatewayLink(world, name) as unknown as GatewayClient;
+    const link = new GatewayLink(world, name);
     const closed = this.#closing.signal;
     const breakerDependencies = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
-    const cluster = new Cluster(client, undefined, prefix, { ...breakerDependencies, warn });
+    const cluster = new Cluster(link as unknown as GatewayClient, undefined, prefix, breakerDependencies);
+    const isOpen = cluster.primaryRoute.isOpen.bind(cluster.primaryRoute);
+    cluster.primaryRoute.isOpen = async () => link.drawsPrimary() && isOpen();
     // No command here runs a script, so this thread never starts.
     const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
     const scripts = new ScriptCache();

@@ -41,31 +41,19 @@ export class GatewayLink {
     return Promise.resolve(this.#world.clock.wallMs());
   }
 
-  allowsFormat(): Promise<boolean> {
-    return Promise.resolve(false);
-  }
-
-  allMembersKnow(): Promise<boolean> {
-    return Promise.resolve(false);
-  }
-
   /** The judges allow for a batch that lands late. */
   settle(): Promise<void> {
     return Promise.resolve();
   }
 
   /** Each transaction draws its way, so that both ways meet on the same keys. */
-  runsRedisCommands(): Promise<boolean> {
+  drawsPrimary(): boolean {
     const { primaryShare } = this.#world.plan;
-    return Promise.resolve(primaryShare !== undefined && this.#random.chance(primaryShare));
+    return primaryShare !== undefined && this.#random.chance(primaryShare);
   }
 
   probeRedisRoute(): Promise<readonly RouteState[]> {
     return Promise.resolve(['open']);
-  }
-
-  factsOfEachNode(): Promise<readonly never[]> {
-    return Promise.resolve([]);
   }
 
   runRedis(body: string, terms: RedisTerms): Promise<RedisResponse> {

@@ -49,7 +49,7 @@ describe('the thread for scripts', () => {
     };
     const run = (prefix: string, value: string | undefined, argv: Argv): Promise<Evaluation> => {
       const items = new Map([[argv[1]!, value === undefined ? undefined : { value, position: '1' }]]);
-      const paging = { isAllowed: true, leafBytes: 16, prefix };
+      const paging = { leafBytes: 16, prefix };
       return thread.evaluate([{ commands: [argv] }], { items, nowMs: 0, paging }, { fetch });
     };
     const { writes } = await run('0/', undefined, ['rpush', 'k', ...'a b c d e f g h i j'.split(' ')]);

@@ -6,6 +6,8 @@ import { evaluate } from '../../../../lib/redis/evaluator/run/evaluate.ts';
 import type { ScoreCache } from '../../../../lib/redis/evaluator/stored/score-cache.ts';
 import type { WrittenItem } from '../../../../lib/redis/evaluator/view/view.ts';
 
+export const NO_ROOM_PREFIX = '/'.repeat(1_000);
+
 /** Runs commands on one key, which it keeps in memory. As for a gateway, no page is at hand at first. */
 export class PagedStore {
   key = 'k';
@@ -16,11 +18,12 @@ export class PagedStore {
   cost = { readBytes: 0, writtenBytes: 0, evaluationCount: 0, pageReadCount: 0 };
   scoreCache: ScoreCache | undefined;
   readonly #leafBytes: number;
-  readonly #isAllowed: boolean;
+  readonly #prefix: string;
 
-  constructor(leafBytes: number, isAllowed = true) {
+  /** @param isPaged false takes a prefix that leaves no room for the keys of pages. */
+  constructor(leafBytes: number, isPaged = true) {
     this.#leafBytes = leafBytes;
-    this.#isAllowed = isAllowed;
+    this.#prefix = isPaged ? 'redis/0/' : NO_ROOM_PREFIX;
   }
 
   get height(): number {
@@ -36,12 +39,7 @@ export class PagedStore {
       this.value === undefined
         ? undefined
         : { value: this.value, position: '1', deadlineMs: this.deadlineMs };
-    const paging = {
-      isAllowed: this.#isAllowed,
-      leafBytes: this.#leafBytes,
-      prefix: 'redis/0/',
-      allowsGroups: true,
-    };
+    const paging = { leafBytes: this.#leafBytes, prefix: this.#prefix };
     const pages = new Map<string, string>();
     for (let evaluationCount = 1; ; evaluationCount += 1) {
       let pageReadCount = 0;

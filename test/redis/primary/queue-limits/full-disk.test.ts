@@ -123,11 +123,11 @@ describe('a Redis command on a full disk', () => {
     ]);
   });
 
-  it("counts as a worker's after a dequeue, if its gateway names no role", async () => {
+  it('may put back only as many jobs as were dequeued, if its request names no role', async () => {
     role = undefined;
     expect(await run('rpush wait f')).to.equal('refused');
     await run('lpop wait');
-    expect([await run('rpush wait f'), await run('rpush wait g')]).to.deep.equal(['return', 'return']);
+    expect([await run('rpush wait f'), await run('rpush wait g')]).to.deep.equal(['return', 'refused']);
   });
 
   it('hides no other write behind the pop of another transaction', async () => {
