@@ -38,8 +38,9 @@ export function problemAsEvent(
   route: Route | undefined,
   accept: string | undefined,
 ): Problem {
-  if (problem.status !== 503 || route?.sendsEvents !== true || watchFormatOf(accept) !== EVENTS)
+  if (problem.status !== 503 || route?.sendsEvents !== true || watchFormatOf(accept) !== EVENTS) {
     return problem;
+  }
   const { 'Retry-After': retryAfterS = '1', ...headers } = problem.headers;
   return {
     status: 200,
