@@ -109,6 +109,7 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
           () => 'waits for its cluster',
           () => Promise.resolve(),
         ),
+      onMigration: () => systemd.migrating(),
     });
     const started = await Promise.race([starting, stopRequest]);
     if (typeof started === 'string') {
@@ -176,7 +177,7 @@ async function readSettings({ disk }: Environment, input: ConfigInput): Promise<
 /** Only systemd can be asked for more time. Under other supervisors, the wait has to fit their stop timeout. */
 async function untilSuccessor(node: ServedNode, systemd: SystemdNotify): Promise<void> {
   const waitMsMax = systemd.isConnected ? LIMITS.successorWaitUnderSystemdMs : LIMITS.successorWaitMs;
-  using _extension = systemd.extendStopTimeout();
+  using _extension = systemd.extendTimeout();
   await node.untilSuccessor(waitMsMax);
 }
 
@@ -186,7 +187,7 @@ async function resign(
   systemd: SystemdNotify,
 ): Promise<void> {
   const timeoutMs = systemd.isConnected ? LIMITS.resignationUnderSystemdMs : LIMITS.resignationMs;
-  using _extension = systemd.extendStopTimeout();
+  using _extension = systemd.extendTimeout();
   const deadline = deadlineAfter(clock, timeoutMs, () => new Error('the hand-over takes too long'));
   await unlessAborted(node.resign(timeoutMs), deadline.signal);
   deadline.cancel();

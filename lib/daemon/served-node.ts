@@ -52,4 +52,6 @@ export interface ServeInput {
   readonly neverTakesOver?: boolean;
   /** A node without data calls this once, when it begins to wait for its cluster. */
   readonly onWaitForCluster?: () => void;
+  /** Is called while the node migrates a table of an older format. */
+  readonly onMigration?: () => void;
 }

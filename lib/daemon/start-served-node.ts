@@ -41,6 +41,7 @@ export async function startServedNode({
   variables,
   neverTakesOver,
   onWaitForCluster,
+  onMigration,
 }: ServeInput): Promise<ServedNode & { readonly node: Node }> {
   const { clock } = environment;
   let tlsInUse = tls;
@@ -65,7 +66,10 @@ export async function startServedNode({
     environment,
     logger,
     metrics,
-    stores: sqliteStores({ keptMs: config.idempotencyMs, countMax: config.idempotencyKeysMax }),
+    stores: sqliteStores({
+      idempotencyBounds: { keptMs: config.idempotencyMs, countMax: config.idempotencyKeysMax },
+      onMigration,
+    }),
     version,
     name,
     // Make the path absolute. `shiplog status` shows it, and users paste it into commands that they may run

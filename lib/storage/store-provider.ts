@@ -1,8 +1,13 @@
 /** Creates and opens a node's stores: SQLite in production, memory in the simulation. */
 import type { Disk } from '../env/disk/disk.ts';
-import type { IdempotencyBounds } from './table/idempotency-bounds.ts';
+import type { Logger } from '../env/observe/logger.ts';
 import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/closed-table.ts';
-import { SqliteStore, createSqliteDatabase, rewindSqliteDatabase } from './sqlite/sqlite-store.ts';
+import {
+  SqliteStore,
+  type SqliteStoreOptions,
+  createSqliteDatabase,
+  rewindSqliteDatabase,
+} from './sqlite/sqlite-store.ts';
 import { type ExpectedSnapshot, SnapshotVerifier } from './snapshot/install.ts';
 import type { AppliedState, Store, TableRewind } from './table/store.ts';
 import { verifyGeneration } from './verify/directory-verification.ts';
@@ -11,7 +16,8 @@ import type { Current } from './directory/data-directory.ts';
 export interface StoreProvider {
   /** Makes an empty, synced database; the caller syncs the directory. */
   create(path: string, clusterId: string): Promise<void>;
-  open(path: string): Promise<Store>;
+  /** Migrates a table of an older format, and logs the progress. */
+  open(path: string, logger: Logger): Promise<Store>;
   /**
    * Takes a closed table back to `rewind.point`, atomically and durably. The idempotency records after that
    * point are removed, too. A table that has not gone beyond the point stays as it is.
@@ -44,10 +50,11 @@ export interface Verifier {
   close(): Promise<void>;
 }
 
-/** @param idempotencyBounds defaults to 24 hours and one million records. */
-export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvider => ({
+export const sqliteStores = (
+  options: Pick<SqliteStoreOptions, 'idempotencyBounds' | 'onMigration'> = {},
+): StoreProvider => ({
   create: (path, clusterId) => Promise.resolve(createSqliteDatabase(path, { clusterId })),
-  open: (path) => SqliteStore.open({ path, idempotencyBounds }),
+  open: (path, logger) => SqliteStore.open({ path, logger, ...options }),
   rewind: rewindSqliteDatabase,
   newVerifier: () => new SnapshotVerifier(),
   markOf: markOfClosedTable,

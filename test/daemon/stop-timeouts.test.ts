@@ -24,20 +24,8 @@ describe('the time that a stopping primary gets', () => {
 
   it('is extended under systemd for as long as the primary waits', async () => {
     using resources = new DisposableStack();
-    const directory = mkdtempSync(join(tmpdir(), 'shiplog-extension-'));
-    resources.defer(() => rmSync(directory, { recursive: true }));
-    const file = join(directory, 'messages');
-    const descriptor = resources.adopt(openSync(file, 'a'), closeSync);
-    // The position of a name tells its descriptor, counted from 3.
-    const names = `${':'.repeat(descriptor - 3)}notify`;
-    const variables = { NOTIFY_SOCKET: file, LISTEN_PID: '1', LISTEN_FDNAMES: names };
-    const clock = new FakeClock();
-    const systemd = new SystemdNotify({ clock, variables, pid: 1, onFailure: expect.fail });
-    const messages = (): string => readFileSync(file, 'utf8');
-    const extensionsMs = (): readonly number[] =>
-      [...messages().matchAll(/EXTEND_TIMEOUT_USEC=(\d+)/g)].map(([, count]) => Number(count) / 1_000);
-
-    const extension = systemd.extendStopTimeout();
+    const { clock, systemd, extensionsMs } = notifier(resources);
+    const extension = systemd.extendTimeout();
     await clock.advance(3_500);
     await until(() => extensionsMs().length === 3);
     extension[Symbol.dispose]();
@@ -48,3 +36,39 @@ describe('the time that a stopping primary gets', () => {
     for (const ms of extensionsMs()) expect(ms).to.be.above(1_000 + AFTER_WAIT_MS);
   });
 });
+
+describe('the time that a starting node gets', () => {
+  it('is extended under systemd from a migration on, until the node is ready', async () => {
+    using resources = new DisposableStack();
+    const { clock, systemd, extensionsMs } = notifier(resources);
+    await clock.advance(5_000);
+    systemd.migrating();
+    systemd.migrating();
+    await clock.advance(3_500);
+    await until(() => extensionsMs().length === 3);
+    await systemd.ready(
+      () => 'primary',
+      () => Promise.resolve(),
+    );
+    systemd.migrating();
+    await clock.advance(10_000);
+    await systemd.stopping();
+    expect(extensionsMs()).to.have.length(3);
+  });
+});
+
+function notifier(resources: DisposableStack) {
+  const directory = mkdtempSync(join(tmpdir(), 'shiplog-extension-'));
+  resources.defer(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'messages');
+  const descriptor = resources.adopt(openSync(file, 'a'), closeSync);
+  // The position of a name tells its descriptor, counted from 3.
+  const names = `${':'.repeat(descriptor - 3)}notify`;
+  const variables = { NOTIFY_SOCKET: file, LISTEN_PID: '1', LISTEN_FDNAMES: names };
+  const clock = new FakeClock();
+  const systemd = new SystemdNotify({ clock, variables, pid: 1, onFailure: expect.fail });
+  const messages = (): string => readFileSync(file, 'utf8');
+  const extensionsMs = (): readonly number[] =>
+    [...messages().matchAll(/EXTEND_TIMEOUT_USEC=(\d+)/g)].map(([, count]) => Number(count) / 1_000);
+  return { clock, systemd, extensionsMs };
+}

@@ -10,9 +10,7 @@ import type { IdempotencyRecord } from '../../lib/protocol/idempotency-record.ts
 import type { Batch } from '../../lib/protocol/operation.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import { type KeyedRow, type StoredRow, digestOfRow, rowOf } from '../../lib/protocol/row.ts';
-import { markedLevelOf } from '../../lib/protocol/format-gate.ts';
-import { FIRST_WRITE_LEVEL, WRITE_KINDS } from '../../lib/protocol/write-level.ts';
-import { type ValueDocument, isBinary, valueDocumentOf, valueInDocument } from '../../lib/protocol/value.ts';
+import { type ValueDocument, valueDocumentOf, valueInDocument } from '../../lib/protocol/value.ts';
 import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
 import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
 import { addDigests, formatDigest } from '../../lib/storage/table/rolling-digest.ts';
@@ -47,8 +45,6 @@ interface TableState {
   readonly answers: ReadonlyMap<string, IdempotencyRecord>;
   readonly renewed?: ReadonlyMap<string, RenewedValue>;
   readonly hasHadPages?: boolean;
-  /** Of all writes so far. */
-  readonly writeLevel: number;
 }
 
 interface SnapshotJson extends LogPoint {
@@ -57,7 +53,6 @@ interface SnapshotJson extends LogPoint {
   readonly epochs: readonly Epoch[];
   readonly rows: readonly (Omit<KeyedRow, 'value'> & ValueDocument)[];
   readonly answers?: readonly (readonly [string, IdempotencyRecord])[];
-  readonly writeLevel?: number;
 }
 
 export interface MemoryStoreOptions {
@@ -86,9 +81,7 @@ export class MemoryStore implements Store {
     start = { lsn: 0, chain: 0, history: EpochHistory.EMPTY },
   ): MemoryStore {
     const applied = { clusterId: options.clusterId, ...start };
-    return new MemoryStore(options, [
-      { applied, rows: new Map(), digestChange: 0, answers: new Map(), writeLevel: FIRST_WRITE_LEVEL },
-    ]);
+    return new MemoryStore(options, [{ applied, rows: new Map(), digestChange: 0, answers: new Map() }]);
   }
 
   /** Opens a file that `exportSnapshot` wrote. */
@@ -103,7 +96,6 @@ export class MemoryStore implements Store {
         digestChange: 0,
         answers: new Map(json.answers),
         hasHadPages: json.rows.some(({ key }) => isPageKey(key)),
-        writeLevel: json.writeLevel ?? FIRST_WRITE_LEVEL,
       },
     ]);
   }
@@ -123,10 +115,6 @@ export class MemoryStore implements Store {
       lsn: this.applied.lsn,
       digest: formatDigest(addDigests(this.#digestBase, this.#newest.digestChange)),
     };
-  }
-
-  get writeLevel(): number {
-    return this.#newest.writeLevel;
   }
 
   get hasHadPages(): boolean {
@@ -192,18 +180,9 @@ export class MemoryStore implements Store {
     return this.get(key) !== undefined;
   }
 
-  async dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): Promise<readonly DueKey[]> {
+  async dueKeys(untilMs: number, countMax: number): Promise<readonly DueKey[]> {
     this.#assertOpen();
-    if (this.writeLevel >= WRITE_KINDS.expiryBuckets.level) return this.#expiries.dueKeys(untilMs, countMax);
-    const due = [...this.#newest.rows].flatMap(([key, { expiresAtMs }]) =>
-      expiresAtMs !== null && expiresAtMs <= untilMs ? [{ key, expiresAtMs }] : [],
-    );
-    const compare = (one: DueKey, other: DueKey): number =>
-      one.expiresAtMs - other.expiresAtMs || Buffer.compare(Buffer.from(one.key), Buffer.from(other.key));
-    return due
-      .filter((each) => after === undefined || compare(each, after) > 0)
-      .toSorted(compare)
-      .slice(0, countMax);
+    return this.#expiries.dueKeys(untilMs, countMax);
   }
 
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
@@ -228,7 +207,6 @@ export class MemoryStore implements Store {
       this.#assertOpen();
       if (this.partsTransactions) this.#states.push({ ...this.#newest, applied: next.applied });
       this.#states.push(next);
-      if (next.writeLevel < WRITE_KINDS.expiryBuckets.level) return;
       for (const [key, { lsn, expiresAtMs }] of next.rows) {
         if (lsn >= batches[0]!.firstLsn && expiresAtMs !== null) {
           this.#expiries.noteWritten([expiresAtMs, rowIdOf(key)]);
@@ -267,7 +245,6 @@ export class MemoryStore implements Store {
     return size;
   }
 
-  readonly givesSpaceBack = true;
   /** Its disk tells those who ask. */
   readonly freeBytes = Infinity;
 
@@ -279,13 +256,9 @@ export class MemoryStore implements Store {
     return 0;
   }
 
-  vacuum(): Promise<void> {
-    return Promise.resolve();
-  }
-
   async exportSnapshot(path: string): Promise<SnapshotFile> {
     this.#assertOpen();
-    const { applied, rows, answers, writeLevel } = this.#newest;
+    const { applied, rows, answers } = this.#newest;
     const { clusterId, lsn, chain, history } = applied;
     assert(!(await this.#options.disk.exists(path)), `${path} exists already`);
     const json: SnapshotJson = {
@@ -296,7 +269,6 @@ export class MemoryStore implements Store {
       epochs: history.epochs,
       rows: [...rows].map(([key, { value, ...row }]) => ({ key, ...valueDocumentOf(value), ...row })),
       ...(answers.size > 0 && { answers: [...answers] }),
-      ...(writeLevel > FIRST_WRITE_LEVEL && { writeLevel }),
     };
     const content = Buffer.from(JSON.stringify(json));
     const file = await this.#options.disk.open(path, { mode: 'create' });
@@ -365,7 +337,7 @@ export class MemoryStore implements Store {
   async copyTable(path: string, prefix = ''): Promise<TableCopy> {
     this.#assertOpen();
     assert(!(await this.#options.disk.exists(path)), `${path} exists already`);
-    const { applied, rows, writeLevel } = this.#newest;
+    const { applied, rows } = this.#newest;
     await nextTurn(this.#options.clock);
     this.#assertOpen();
     const open = (): void => this.#assertOpen();
@@ -373,7 +345,6 @@ export class MemoryStore implements Store {
     return {
       ...applied,
       rowCount: rows.size,
-      writeLevel,
       rows: async function* () {
         for (const [key, row] of inOrder) {
           open();
@@ -400,18 +371,14 @@ export class MemoryStore implements Store {
       if (each.lastLsn > (renewed.get(each.id)?.lastLsn ?? 0)) renewed.set(each.id, each);
     }
     for (const { id, lastLsn } of renewed.values()) if (lastLsn <= removedThroughLsn) renewed.delete(id);
-    return {
-      ...state,
-      renewed,
-      writeLevel: Math.max(state.writeLevel, values.length > 0 ? WRITE_KINDS.renewals.level : 0),
-    };
+    return { ...state, renewed };
   }
 
   #after(batches: readonly Batch[]): TableState {
     const { clusterId } = this.applied;
     let { lsn, chain, history } = this.applied;
     const rows = new Map(this.#newest.rows);
-    let { digestChange, writeLevel, hasHadPages = false } = this.#newest;
+    let { digestChange, hasHadPages = false } = this.#newest;
     let answers: Map<string, IdempotencyRecord> | undefined;
     for (const batch of batches) {
       assert(
@@ -432,16 +399,7 @@ export class MemoryStore implements Store {
         if (operation.kind === 'put' && !isLost) {
           rows.set(operation.key, storedOf(rowOf(operation, operationLsn)));
         } else if (operation.kind === 'put' || operation.kind === 'delete') rows.delete(operation.key);
-        if (operation.kind === 'put' && operation.expiresAtMs !== undefined) {
-          writeLevel = Math.max(writeLevel, WRITE_KINDS.expiry.level);
-        }
-        if (operation.kind === 'put' && isBinary(operation.value)) {
-          writeLevel = Math.max(writeLevel, WRITE_KINDS.binary.level);
-        }
-        if (operation.kind === 'put' && isPageKey(operation.key)) {
-          writeLevel = Math.max(writeLevel, WRITE_KINDS.pages.level);
-          hasHadPages = true;
-        }
+        hasHadPages ||= operation.kind === 'put' && isPageKey(operation.key);
         if (operation.kind === 'answer') {
           answers ??= new Map(this.#newest.answers);
           answers.set(operation.requestId, {
@@ -449,10 +407,6 @@ export class MemoryStore implements Store {
             fingerprint: operation.fingerprint,
             outcome: operation.outcome,
           });
-          writeLevel = Math.max(writeLevel, WRITE_KINDS.answers.level);
-          if (/^0+$/.test(operation.fingerprint)) {
-            writeLevel = Math.max(writeLevel, markedLevelOf(operation.requestId));
-          }
         }
         if (operation.kind === 'epoch-begin') {
           assert(
@@ -471,7 +425,6 @@ export class MemoryStore implements Store {
       digestChange,
       answers: answers ?? this.#newest.answers,
       hasHadPages,
-      writeLevel,
     };
   }
 

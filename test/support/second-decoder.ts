@@ -355,8 +355,7 @@ class LogDecoding {
     const count = header.readUInt32LE(16);
     const epoch = readU64(header, 24);
     const wallMs = readU64(header, 32);
-    const version = bytes.readUInt32LE(8);
-    const lengthMax = (version === 1 ? 17 : 25) * MIB;
+    const lengthMax = 25 * MIB;
     if (payloadLength < 8 || payloadLength > lengthMax) throw new BadBytes(`payload length ${payloadLength}`);
     if (count < 1 || count > MIB) throw new BadBytes(`${count} operations`);
     expectEqual('first LSN', firstLsn, this.#lsn + 1);

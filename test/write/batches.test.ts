@@ -300,22 +300,7 @@ describe('a batch in group commit', () => {
 });
 
 describe('a large batch in group commit', () => {
-  const request = { requestId: 'a'.repeat(32), fingerprint: 'b'.repeat(16) };
   const page = 'x'.repeat(MIB);
-
-  it('needs the support of all members only for a large frame, even if touches make it large', async () => {
-    const test = await CommitUnderTest.create();
-    test.admitLargeFrame = () => {
-      throw new ShiplogError('outdated-member', 'b is old');
-    };
-    await test.clock.until(test.put('a', page));
-    const touches = Array.from({ length: 17 }, () => touch('a'));
-    const refusal = rejectionOf(commitBatch(test.groupCommit, touches, { request, awaitsSync: false }));
-    expect(await test.clock.until(refusal)).to.include({ code: 'outdated-member' });
-    const outcome = await test.clock.until(commitBatch(test.groupCommit, touches.slice(1), { request }));
-    expect(outcome).to.include({ outcome: 'written', endLsn: 18 });
-    expect(test.wal.writeLevel).to.equal(1);
-  });
 
   it('is refused for good if it exceeds the whole queue', async () => {
     const test = await CommitUnderTest.create();

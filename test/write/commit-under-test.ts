@@ -79,7 +79,6 @@ export class CommitUnderTest {
   epoch: EpochRef | undefined = EPOCH;
   queueBytesMax: number = LIMITS.queueBytesMax;
   diskShortage: GroupCommitOptions['diskShortage'];
-  admitLargeFrame: (() => void) | undefined;
   waitForCheckpoint: () => Promise<void> = () => Promise.resolve();
 
   static async create(
@@ -175,7 +174,6 @@ export class CommitUnderTest {
       logger,
       writableEpoch: () => this.epoch,
       queueBytesMax: () => this.queueBytesMax,
-      admitLargeFrame: () => this.admitLargeFrame?.(),
       diskShortage: () => this.diskShortage?.(),
     });
     this.locks = new LockTable({

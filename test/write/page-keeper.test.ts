@@ -124,14 +124,6 @@ describe('the keeper of pages', () => {
     expect(pair.primary.get('k')).to.equal(undefined);
   });
 
-  it('takes the marker of a gateway of release 0.31, and lets it expire', async () => {
-    const key = pageKeyOf('k', '0'.repeat(32));
-    await withoutPageKeeper(() => batch([del(index.key)]));
-    await batch([{ kind: 'timed-put', key, value: '', expiry: { ttlMs: 100 } }]);
-    await pair.clock.advance(3_000);
-    expect(engineOf(pair.primary).table.storedRow(key)).to.equal(undefined);
-  });
-
   it('leaves the deletes of a held collection to the sweeper, and numbers the other writes', async () => {
     const newer = collectionOf('k', [long('a')]);
     {

@@ -35,6 +35,8 @@ export class SystemdNotify {
   readonly #watchdogIntervalMs: number | undefined;
   #timer: Timer | undefined;
   #statusTimer: Timer | undefined;
+  #startExtension: Disposable | undefined;
+  #isReady = false;
   #isProving = false;
   #isStopping = false;
 
@@ -65,6 +67,8 @@ export class SystemdNotify {
    * @param prove a liveness check that runs before each ping. The ping is sent only if the check resolves.
    */
   async ready(describe: () => string, prove: () => Promise<void>): Promise<void> {
+    this.#isReady = true;
+    this.#startExtension?.[Symbol.dispose]();
     const status = describe();
     await this.#send('READY=1', `STATUS=${status}`);
     this.#followStatus(describe, status);
@@ -74,11 +78,18 @@ export class SystemdNotify {
     }
   }
 
+  /** Lifts the start timeout until the node is ready: a migration takes as long as the table is large. */
+  migrating(): void {
+    if (this.#isReady || this.#isStopping || this.#startExtension !== undefined) return;
+    this.#startExtension = this.extendTimeout();
+    void this.#send('STATUS=migrates its table');
+  }
+
   /**
-   * Keeps putting off the unit's TimeoutStopSec=, until the result is disposed of. A process that hangs sends no
+   * Keeps putting off the unit's start or stop timeout, until the result is disposed of. A process that hangs sends no
    * further extension, so systemd still kills it soon.
    */
-  extendStopTimeout(): Disposable {
+  extendTimeout(): Disposable {
     let timer: Timer | undefined;
     const extendLater = (): void => {
       timer = this.#options.clock.setTimer(EXTENSION_INTERVAL_MS, () => {
@@ -92,6 +103,7 @@ export class SystemdNotify {
 
   async stopping(): Promise<void> {
     this.#isStopping = true;
+    this.#startExtension?.[Symbol.dispose]();
     this.#statusTimer?.cancel();
     this.#timer?.cancel();
     this.#timer = undefined;

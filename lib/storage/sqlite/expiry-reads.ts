@@ -1,4 +1,4 @@
-/** The two queries of `ExpirySchedule`. They need the index of expiry buckets. */
+/** The two queries of `ExpirySchedule`. */
 import type { Database } from 'better-sqlite3';
 import type { BucketSlice, BucketSliceRequest, DueRow, DueRowsRequest } from '../table/scans.ts';
 import { EXPIRY_BUCKET } from './schema.ts';

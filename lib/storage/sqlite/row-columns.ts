@@ -53,7 +53,6 @@ export function parametersOf({ key, value, lsn, expiresAtMs }: WrittenRow): RowP
   return [key, value, lsn, expiresAtMs];
 }
 
-/** Returns a function that inserts a row. For a binary value, the caller must raise the format (schema.ts). */
 export function prepareRowInsert(database: Database): (row: KeyedRow) => void {
   const insert = `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES`;
   const ofText = database.prepare(`${insert} (${rowValuesOf(false)})`);

@@ -16,6 +16,7 @@ import {
 interface PendingCall {
   readonly resolve: (result: never) => void;
   readonly reject: (error: Error) => void;
+  readonly onStep: ((step: string) => void) | undefined;
 }
 
 export class StoreThread {
@@ -58,6 +59,7 @@ export class StoreThread {
   call<Name extends StoreCallName>(
     name: Name,
     request: StoreCalls[Name]['request'],
+    onStep?: (step: string) => void,
   ): Promise<StoreCalls[Name]['result']> {
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) {
@@ -65,7 +67,7 @@ export class StoreThread {
         return;
       }
       this.#lastId += 1;
-      this.#pending.set(this.#lastId, { resolve, reject });
+      this.#pending.set(this.#lastId, { resolve, reject, onStep });
       this.#worker.postMessage({ id: this.#lastId, name, request } satisfies StoreCallMessage);
     });
   }
@@ -93,6 +95,7 @@ export class StoreThread {
 
   #settle(reply: StoreReplyMessage): void {
     const call = this.#pending.get(reply.id);
+    if (reply.outcome === 'running') return call?.onStep?.(reply.step);
     this.#pending.delete(reply.id);
     if (reply.outcome === 'done') call?.resolve(reply.result as never);
     else call?.reject(errorOf(reply.code, reply.message));
@@ -106,6 +109,7 @@ export class StoreThread {
 }
 
 export function errorOf(code: string, message: string, cause?: unknown): Error {
+  if (code === 'disk-full') return new DiskFullError(message, { cause });
   if (isOutOfSpaceCode(code)) return new DiskFullError(`SQLite found no space: ${message}`, { cause });
   if (isErrorCode(code)) return new ShiplogError(code, message, { cause });
   return failure(`${message} (${code})`, cause);

@@ -10,8 +10,7 @@
  * Writes continue during a scan. If the scan has already read the written row, the write corrects the scan's
  * sum. Otherwise the scan will read the new content anyway.
  *
- * The hashes are not stored in a column, because an older release would write rows without updating it. They
- * are of rows and not of the stream of changes, because a scan could not verify the latter.
+ * The hashes are of rows and not of the stream of changes, because a scan could not verify the latter.
  *
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
  * restarts.

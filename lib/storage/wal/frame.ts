@@ -31,7 +31,7 @@ export function lastLsnOf(header: FrameHeader): number {
   return header.firstLsn + header.operationCount - 1;
 }
 
-/** Returns whether a frame needs write level 6, and a segment that allows large frames. */
+/** Returns whether a frame exceeds the size that ordinary writes can reach. */
 export function isLargeFrame(payloadBytes: number): boolean {
   return payloadBytes > LIMITS.ordinaryFramePayloadBytesMax;
 }

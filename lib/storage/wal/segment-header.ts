@@ -8,7 +8,8 @@ import { isZero, readU64, writeU64 } from '../../base/integers.ts';
 export const SEGMENT_HEADER_BYTES = 128;
 export const SALT_BYTES = 8;
 const MAGIC = 'SHIPLOGW';
-const FORMAT = { first: 1, withLargeFrames: 2 } as const;
+/** Version 1 has the same layout. */
+const FORMAT = 2;
 const CHECKED_BYTES = 124;
 
 export interface SegmentHeader {
@@ -25,11 +26,6 @@ export interface SegmentHeader {
    * value to mislead recovery.
    */
   readonly markSalt: Buffer;
-  /**
-   * Set if the segment may hold large frames. Releases up to 0.25 refuse such a segment. Otherwise they would
-   * take a large frame for a torn write, and cut it off.
-   */
-  readonly allowsLargeFrames?: true;
 }
 
 export function segmentFileName(firstLsn: number): string {
@@ -45,7 +41,7 @@ export function firstLsnOfFileName(name: string): number | undefined {
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES);
   bytes.write(MAGIC, 0, 'latin1');
-  bytes.writeUInt32LE(header.allowsLargeFrames ? FORMAT.withLargeFrames : FORMAT.first, 8);
+  bytes.writeUInt32LE(FORMAT, 8);
   bytes.writeUInt32LE(SEGMENT_HEADER_BYTES, 12);
   bytes.write(header.clusterId, 16, 'hex');
   writeU64(bytes, header.epoch.number, 32);
@@ -71,9 +67,9 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
     throw damaged('wrong checksum');
   }
   const version = bytes.readUInt32LE(8);
-  if (version !== FORMAT.first && version !== FORMAT.withLargeFrames) {
+  if (version < 1 || version > FORMAT) {
     throw damaged(
-      `got format version ${version}, this program reads up to ${FORMAT.withLargeFrames}: it needs a newer Shiplog`,
+      `got format version ${version}, this program reads up to ${FORMAT}: it needs a newer Shiplog`,
     );
   }
   const epochNumber = readU64(bytes, 32);
@@ -94,6 +90,5 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
     createdMs,
     frameSalt: Buffer.from(bytes.subarray(80, 88)),
     markSalt: Buffer.from(bytes.subarray(88, 96)),
-    ...(version === FORMAT.withLargeFrames && { allowsLargeFrames: true }),
   };
 }

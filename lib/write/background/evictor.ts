@@ -225,7 +225,7 @@ function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: Spar
   };
 }
 
-/** Omits unset options, so that `boundsHash` matches on release 0.31, which lacks `spare` and `async`. */
+/** Nodes compare the hash of this text, so it must be the same in every release. */
 function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs, isAsync }: EvictionBound): string {
   const terms = [prefix, boundBytes, evictsAll, sparedTtlMs, isAsync];
   return JSON.stringify(terms.filter((term) => term !== undefined));

@@ -144,9 +144,8 @@ export class PageSweeper extends BackgroundTask {
     while (this.#mayGoOn) {
       const listing = await this.#listPages(bounds);
       first ??= listing;
-      for (const { key, lsn, expiresAtMs } of listing.entries) {
+      for (const { key, lsn } of listing.entries) {
         const { rootKey } = splitPageKey(key);
-        if (expiresAtMs !== null) continue;
         // The page may belong to another collection whose key begins with the same prefix.
         if (rootKey !== root && rootKey !== tree?.rootKey) pass.roots.suspect(rootKey, listing.lsn);
         if (rootKey !== tree?.rootKey) tree = this.#treeOf(rootKey);

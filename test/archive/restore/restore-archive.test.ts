@@ -11,7 +11,6 @@ import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
 import { DataDirectory, readCurrent } from '../../../lib/storage/directory/data-directory.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { openReader } from '../../../lib/storage/sqlite/sqlite-connection.ts';
-import { formatOf } from '../../../lib/storage/sqlite/schema.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { ArchivedLog, failureOf, put, signal, time } from '../archived-log.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';
@@ -130,16 +129,12 @@ describe('an archive with two epochs and two snapshots', () => {
     });
 
     for (const source of ['a snapshot', 'the log']) {
-      it(`restores a binary value from ${source}, in a format that earlier releases refuse (slow)`, async () => {
+      it(`restores a binary value from ${source} (slow)`, async () => {
         log.write([put('binary', EVERY_BYTE)]);
         if (source === 'a snapshot') await log.putSnapshot(log.lsn);
         else log.putLog(log.lsn, log.lsn);
         await restore();
         await expectRestored(log.lsn);
-        const database = openReader((await readCurrent(environment.disk, path))!.generation.databasePath);
-        const format = formatOf(database);
-        database.close();
-        expect(format).to.equal(5);
       });
     }
 

@@ -20,13 +20,12 @@ import type { IdempotencyOperation, Operation } from '../../../lib/protocol/oper
 import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { hashOfValue } from '../../../lib/protocol/renewal.ts';
 import type { Value } from '../../../lib/protocol/value.ts';
-import { formatOf, hasExpiryBuckets, readAppliedRecord } from '../../../lib/storage/sqlite/schema.ts';
+import { readAppliedRecord } from '../../../lib/storage/sqlite/schema.ts';
 import { openReader } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';
 import { effort } from '../../support/effort.ts';
 import { ArchivedLog, failureOf, put, signal } from '../archived-log.ts';
-import { upgradeRequest } from '../../../lib/protocol/format-gate.ts';
 
 describe('a table that is restored from a sorted log', () => {
   const disk = new RealDisk();
@@ -146,18 +145,6 @@ describe('a table that is restored from a sorted log', () => {
     sandbox.stub(disk, 'freeBytes').resolves(150_000);
     expect(await writeBySorting(work, 1).catch((error: unknown) => error)).to.be.instanceOf(DiskFullError);
     expect(readdirSync(directory)).to.deep.equal([]);
-  });
-
-  it('gets the format of an upgrade in the log', async () => {
-    const work = await workOf(
-      await logAfterEmptySnapshot([put('a', '1', 5), { ...answer(1), ...upgradeRequest('1'.repeat(32)) }]),
-    );
-    await writeBySorting(work);
-    expect(inTable(work, (database) => [formatOf(database), hasExpiryBuckets(database)])).to.deep.equal([
-      13,
-      true,
-    ]);
-    expect(readdirSync(directory)).to.have.length(1);
   });
 
   it('is refused if the log renews a missing key', async () => {

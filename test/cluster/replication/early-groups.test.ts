@@ -172,9 +172,9 @@ describe('a primary that has streamed early', () => {
     expect(a.node.report.status().state).to.equal('fenced');
   });
 
-  it('is fenced for earlier releases until it has stopped cleanly', async () => {
+  it('keeps its mark until it has stopped cleanly', async () => {
     const { a, finishSync } = await duringSync();
-    expect(storedIdentity(a)).to.contain('"kind": "superseded"');
+    expect(storedIdentity(a)).to.contain('earlyEpochId');
     await finishSync();
     await a.stop();
     expect(storedIdentity(a)).to.contain('"fence": null').and.not.to.contain('earlyEpochId');

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { readBucketSlice } from '../../../lib/storage/sqlite/expiry-reads.ts';
 import { EXPIRY_BUCKET_MS, ExpirySchedule } from '../../../lib/storage/table/expiry-schedule.ts';
-import { allowGatedFormats, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { createSchema } from '../../../lib/storage/sqlite/schema.ts';
 import type { BucketSliceRequest, Scanner } from '../../../lib/storage/table/scans.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { scannerOf } from './scanner-of.ts';
@@ -21,7 +21,6 @@ class ScheduledTable {
 
   constructor(entriesMax?: number) {
     createSchema(this.#database, TEST_CLUSTER_ID);
-    allowGatedFormats(this.#database, 13);
     const reads: Scanner = {
       scan: async (name, request) => {
         if (this.failingRead === name) throw new Error('the disk fails');

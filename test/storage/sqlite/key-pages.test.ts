@@ -3,12 +3,7 @@ import { expect } from 'chai';
 import { boundsOf } from '../../../lib/protocol/key-range.ts';
 import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { countKeys, readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
-import {
-  allowDeadlines,
-  allowGatedFormats,
-  allowPages,
-  createSchema,
-} from '../../../lib/storage/sqlite/schema.ts';
+import { indexPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
 import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/scans.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
@@ -21,7 +16,6 @@ describe('listing keys in a table with the index of expiry buckets', () => {
     const queries: string[] = [];
     const database = new SqliteDatabase(':memory:', { verbose: (sql) => queries.push(String(sql)) });
     createSchema(database, TEST_CLUSTER_ID);
-    allowGatedFormats(database, 13);
     database.exec("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES ('expired', '', 0, 1)");
     queries.length = 0;
     const range = { bounds: boundsOf({}), nowMs: NOW_MS };
@@ -52,7 +46,6 @@ describe('listing keys while many expired keys wait for their deletion', () => {
   before(() => {
     database = new SqliteDatabase(':memory:');
     createSchema(database, TEST_CLUSTER_ID);
-    allowDeadlines(database);
     const insert = database.prepare("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 0, ?)");
     for (let index = 0; index < EXPIRED_KEYS; index += 1) insert.run(`large/${index}`, NOW_MS);
     for (let index = 0; index < LIVE_KEYS; index += 1) insert.run(`live/${index}`, NOW_MS + 1);
@@ -63,7 +56,11 @@ describe('listing keys while many expired keys wait for their deletion', () => {
     }
     // This view hides the table, and counts the rows that queries look at.
     database.function('visit', (_key: unknown) => (rowsVisited += 1));
-    database.exec('CREATE TEMP VIEW kv AS SELECT * FROM main.kv WHERE visit(key)');
+    database.exec('CREATE TEMP VIEW kv AS SELECT rowid AS rowid, * FROM main.kv WHERE visit(key)');
+    // A view has no index, so the queries of the expiry index count their entries themselves.
+    const prepare = database.prepare.bind(database);
+    database.prepare = ((sql: string) =>
+      prepare(sql.replace(/kv INDEXED BY \w+ WHERE/, 'main.$& visit(lsn) AND'))) as Database['prepare'];
   });
 
   beforeEach(() => {
@@ -105,16 +102,14 @@ describe('listing keys beside many that expire soon', () => {
   let database: Database;
   let indexScanCount: number;
 
-  function create(writeLevel: number, expiringCount: number, expiresAtMs: number): void {
+  function create(expiringCount: number): void {
     database = new SqliteDatabase(':memory:', {
       verbose: (sql) => (indexScanCount += Number(String(sql).includes('NOT IN'))),
     });
     createSchema(database, TEST_CLUSTER_ID);
-    allowGatedFormats(database, writeLevel);
-    allowDeadlines(database);
-    allowPages(database);
+    indexPages(database);
     const insert = database.prepare("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 0, ?)");
-    for (let index = 0; index < expiringCount; index += 1) insert.run(`session/${index}`, expiresAtMs);
+    for (let index = 0; index < expiringCount; index += 1) insert.run(`session/${index}`, NOW_MS + 1);
     for (let index = 0; index < FOLDER_COUNT; index += 1) {
       const expiry = index % 2 === 0 ? null : NOW_MS;
       insert.run(`user/${index}/name`, expiry);
@@ -147,24 +142,19 @@ describe('listing keys beside many that expire soon', () => {
     expect(numbers).to.have.members(Array.from({ length: FOLDER_COUNT / 2 }, (_, index) => 2 * index));
   }
 
-  for (const [index, writeLevel, expiresAtMs] of [
-    ['buckets', 13, NOW_MS + 1],
-    ['times', 8, NOW_MS],
-  ] as const) {
-    it(`does not search the index of expiry ${index} for each folder or large collection`, () => {
-      create(writeLevel, 2_000, expiresAtMs);
-      expectHalfListed('user/', { delimiter: '/' });
-      expectHalfListed('hash/', { pages: 'hidden' });
-      expect(indexScanCount).to.be.within(2, 5);
-    });
+  it(`does not search the index of expiry buckets for each folder or large collection`, () => {
+    create(2_000);
+    expectHalfListed('user/', { delimiter: '/' });
+    expectHalfListed('hash/', { pages: 'hidden' });
+    expect(indexScanCount).to.be.within(2, 5);
+  });
 
-    it(`does not search the index of expiry ${index} for a much smaller range`, () => {
-      create(writeLevel, 9_000, expiresAtMs);
-      expectHalfListed('user/', {});
-      expect(countKeys(database, { bounds: boundsOf({ prefix: 'user/' }), nowMs: NOW_MS }).count).to.equal(
-        FOLDER_COUNT / 2,
-      );
-      expect(indexScanCount).to.equal(0);
-    });
-  }
+  it(`does not search the index of expiry buckets for a much smaller range`, () => {
+    create(9_000);
+    expectHalfListed('user/', {});
+    expect(countKeys(database, { bounds: boundsOf({ prefix: 'user/' }), nowMs: NOW_MS }).count).to.equal(
+      FOLDER_COUNT / 2,
+    );
+    expect(indexScanCount).to.equal(0);
+  });
 });

@@ -7,7 +7,7 @@ import { readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
 import { keysInRowOrder } from '../../../lib/storage/table/row-order.ts';
 import type { RowRange } from '../../../lib/storage/table/row-usage.ts';
 import type { Scanner } from '../../../lib/storage/table/scans.ts';
-import { allowPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { createSchema, indexPages } from '../../../lib/storage/sqlite/schema.ts';
 import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
@@ -20,7 +20,7 @@ function newTable(): {
 } {
   const database = new SqliteDatabase(':memory:');
   createSchema(database, TEST_CLUSTER_ID);
-  allowPages(database);
+  indexPages(database);
   const reads = scannerOf(database);
   const insert = database.prepare(
     "INSERT OR IGNORE INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', ?, ?)",

@@ -467,36 +467,6 @@ describe('SqliteStore', () => {
     );
   });
 
-  it('has a format that earlier releases refuse from its first deadline, answer or binary value on, and not before (slow)', async () => {
-    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
-    const log = new LogWriter();
-    const copy = join(directory, 'copy.sqlite');
-    const formats: unknown[] = [];
-    for (const operation of [
-      put('a', '1'),
-      put('a', '1', 5),
-      del('a'),
-      answer('a'),
-      put('a', '1', 5),
-      put('a', BINARY),
-      answer('b'),
-    ]) {
-      const store = await SqliteStore.open({ path });
-      await store.apply(log.lsn === 0 ? [log.beginEpoch(1), log.write(operation)] : [log.write(operation)]);
-      await (
-        await store.exportSnapshot(copy)
-      ).sha256;
-      await store.close();
-      for (const file of [path, copy]) {
-        const database = new SqliteDatabase(file);
-        formats.push(database.pragma('user_version', { simple: true }));
-        database.close();
-      }
-      rmSync(copy);
-    }
-    expect(formats).to.deep.equal([1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 5, 5, 5, 5]);
-  });
-
   it('takes binary values in a rewind', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const log = new LogWriter();
@@ -513,9 +483,9 @@ describe('SqliteStore', () => {
       rows: [{ key: 'a', ...shared }],
     });
     store = await SqliteStore.open({ path });
-    const found = [store.get('a'), store.writeLevel];
+    const found = store.get('a');
     await store.close();
-    expect(found).to.deep.equal([shared, 5]);
+    expect(found).to.deep.equal(shared);
   });
 
   it('forgets answers that are too old or too many, the oldest first and a few at a time', async () => {

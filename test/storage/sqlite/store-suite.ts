@@ -6,7 +6,6 @@ import { isShiplogError } from '../../../lib/base/errors.ts';
 import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { type KeyDetail, boundsOf, foldedKey } from '../../../lib/protocol/key-range.ts';
 import type { KeyedRow, StoredRow } from '../../../lib/protocol/row.ts';
-import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
 import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import type { KeyPage, KeyPageRequest } from '../../../lib/storage/table/scans.ts';
 import type { RowsCheck, Store, TableCopy } from '../../../lib/storage/table/store.ts';
@@ -154,19 +153,19 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       await store.apply([log.beginEpoch(1)], { values, removedThroughLsn: 0 });
       await store.close();
       store = await fixture.open();
-      expect([store.writeLevel, ...keptIn(store)]).to.deep.equal([7, text.value, EVERY_BYTE]);
+      expect(keptIn(store)).to.deep.equal([text.value, EVERY_BYTE]);
       await store.apply([log.write(put('k', 'v'))], {
         values: [{ ...text, lastLsn: 2 }],
         removedThroughLsn: 1,
       });
       expect(keptIn(store)).to.deep.equal([text.value, undefined]);
       const copy = await fixture.openSnapshot((await store.exportSnapshot(fixture.newPath())).path);
-      const found = [copy.writeLevel, ...keptIn(copy)];
+      const found = keptIn(copy);
       await copy.close();
-      expect(found).to.deep.equal([7, undefined, undefined]);
+      expect(found).to.deep.equal([undefined, undefined]);
     });
 
-    it('hides pages on request, but no key that sorts among them, and takes format 8 with the first', async () => {
+    it('hides pages on request, but no key that sorts among them', async () => {
       const pages = ['a', 'b/ü\0', 'gone/c'].flatMap((root) =>
         ['1', '5', 'f'].map((digit) => pageKeyOf(root, digit.repeat(32))),
       );
@@ -193,9 +192,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await store.scan('countKeys', whole)).to.include({ count: 4 });
       expect(await store.scan('countKeys', { ...whole, pages: undefined })).to.include({ count: 13 });
       const copy = await fixture.openSnapshot((await store.exportSnapshot(fixture.newPath())).path);
-      const found = [copy.writeLevel, copy.hasHadPages];
+      const found = copy.hasHadPages;
       await copy.close();
-      expect(found).to.deep.equal([8, true]);
+      expect(found).to.equal(true);
     });
 
     it('returns binary values as Buffers on every path, and text that replaces them as text', async () => {
@@ -208,7 +207,6 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await checked(store)).to.include({ isSound: true, digest: rollingDigestOf(log.fold()) });
       await store.close();
       store = await fixture.open();
-      expect(store.writeLevel).to.equal(WRITE_KINDS.binary.level);
 
       const expected = log.fold();
       const path = fixture.newPath();
@@ -245,9 +243,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
 
     it('has no due keys before the first row with a deadline is applied, and finds that row after', async () => {
       await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
-      expect(await store.dueKeys(10, undefined, 5)).to.deep.equal([]);
+      expect(await store.dueKeys(10, 5)).to.deep.equal([]);
       await store.apply([log.write(put('b', '2', 7))]);
-      expect(await store.dueKeys(10, undefined, 5)).to.deep.equal([{ key: 'b', expiresAtMs: 7 }]);
+      expect(await store.dueKeys(10, 5)).to.deep.equal([{ key: 'b', expiresAtMs: 7 }]);
     });
 
     it('keeps the first answers to requests, in copies too, and none of them is a row', async () => {

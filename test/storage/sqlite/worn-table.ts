@@ -2,16 +2,20 @@
 import { createHash } from 'node:crypto';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
-import { allowPages, indexExpiryBuckets, allowGatedFormats } from '../../../lib/storage/sqlite/schema.ts';
+import { indexPages } from '../../../lib/storage/sqlite/schema.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
-import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 /** All deleted keys and values, and all renewed values, consist of this text. */
 export const DELETED = 'GONE';
 
+export const BACK_TO_FORMAT_8 = `DROP INDEX kv_by_expiry_bucket;
+CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL;
+PRAGMA user_version = 8`;
+
 export interface WornTableOptions {
   readonly rowCount: number;
+  /** False for a table of format 8. */
   readonly hasExpiryBuckets?: boolean;
 }
 
@@ -21,11 +25,8 @@ export function createWornTable(path: string, { rowCount, hasExpiryBuckets }: Wo
   const database = new SqliteDatabase(path);
   database.pragma('synchronous = OFF');
   database.transaction(() => {
-    allowPages(database);
-    if (hasExpiryBuckets === true) {
-      allowGatedFormats(database, WRITE_KINDS.expiryBuckets.level);
-      indexExpiryBuckets(database);
-    }
+    indexPages(database);
+    if (hasExpiryBuckets === false) database.exec(BACK_TO_FORMAT_8);
     database.prepare('UPDATE applied SET lsn = ?').run(rowCount);
     database.prepare('INSERT INTO epochs VALUES (1, ?, 1, NULL, NULL)').run('e'.repeat(32));
     const insert = database.prepare('INSERT INTO kv VALUES (?, ?, ?, ?, NULL)');

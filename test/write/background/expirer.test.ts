@@ -78,7 +78,7 @@ describe('the expirer', () => {
     // Each round writes 2,000 keys. A fixed batch of 512 deletes for each group would need sixteen rounds.
     let rounds = 0;
     await test.clock.advance(999);
-    while (rounds < 20 && (await test.table.expiredKeys(undefined, 1)).length > 0) {
+    while (rounds < 20 && (await test.clock.until(deletesAfter(0))).flat().length < 8_000) {
       const writing = setMany(`new${(rounds += 1)}-`, 2_000, 3_600_000);
       await test.clock.until(writing);
       await test.clock.advance(1);
@@ -99,7 +99,7 @@ describe('the expirer', () => {
     const search = spy(test.table, 'expiredKeys');
     state.isWritable = true;
     await test.clock.advance(1_500);
-    expect(search.args.slice(0, 2).map(([, countMax]) => countMax)).to.deep.equal([512, 2_048]);
+    expect(search.args.slice(0, 2).map(([countMax]) => countMax)).to.deep.equal([512, 2_048]);
     expirer.stop();
   });
 

@@ -56,12 +56,13 @@ spec:
           command: [sleep, infinity]
           {{- else }}
           args: [serve]
-          # The port opens when the node has recovered its data, which may take 10 minutes.
+          # The port opens when the node has recovered its data and migrated an old table. That takes as long as the
+          # table is large, and a restart would only begin it again, so the probe waits for a day.
           startupProbe:
             httpGet: { path: /livez, port: http, scheme: {{ $probeScheme }} }
             periodSeconds: 1
             timeoutSeconds: 5
-            failureThreshold: 600
+            failureThreshold: 86400
           # The probe avoids /healthz, which fails while a node fetches a snapshot. A restart would not help that node.
           livenessProbe:
             httpGet: { path: /livez, port: http, scheme: {{ $probeScheme }} }

@@ -16,7 +16,7 @@
 import SqliteDatabase from 'better-sqlite3';
 import { closeSync, openSync, statSync } from 'node:fs';
 import { isShiplogError } from '../../../base/errors.ts';
-import { assertSchema } from '../schema.ts';
+import { assertSchema } from '../schema-check.ts';
 import { openUnchecked } from '../sqlite-connection.ts';
 import { BtreePage, OVERFLOW_BYTES, PAGE_NUMBER_BYTES } from './btree-page.ts';
 import { PAGE_BYTES, PageFile, ROLE } from './page-file.ts';

@@ -3,6 +3,7 @@ import type { Database } from 'better-sqlite3';
 import { LIMITS } from '../../../base/limits.ts';
 import { PAGE_MARK, isPageKeyAt } from '../../../protocol/pages.ts';
 import { EXPIRY_BUCKET_MS } from '../../table/expiry-schedule.ts';
+import { DEADLINE_INDEX_NAME } from '../table-migration.ts';
 import { EntryChecksum } from './entry-checksum.ts';
 import { FIELD_TYPE, type RecordReader } from './record-reader.ts';
 import { ensure } from './unexpected-content.ts';
@@ -32,7 +33,7 @@ const expires = (row: RecordReader): boolean => row.types[KV.expiresAtMs] !== FI
 
 /** The conditions and expressions of the indexes in schema.ts. SQLite reports their plain columns. */
 const INDEX_RULES: Readonly<Record<string, IndexRule>> = {
-  kv_by_deadline: { includes: expires },
+  [DEADLINE_INDEX_NAME]: { includes: expires },
   kv_by_expiry_bucket: {
     includes: expires,
     expression: (row) => Math.floor(row.integers[KV.expiresAtMs]! / EXPIRY_BUCKET_MS),
