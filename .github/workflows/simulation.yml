@@ -17,7 +17,6 @@ jobs:
       fail-fast: false
       matrix:
         flags: ['--failover', '--failover --archive', '--swarm']
-        thresholds: [usual, low]
     steps:
       - uses: actions/checkout@v7
         with:
@@ -27,4 +26,4 @@ jobs:
           node-version: 24
       - run: sh bin/setup
       - name: Run seeds that no earlier run has tried
-        run: ${{ matrix.thresholds == 'low' && 'TEST_LOW_THRESHOLDS=1' || '' }} npm run simulate -- ${{ matrix.flags }} --from "$((100000000 + GITHUB_RUN_NUMBER * 10000))" --seeds 10000 --minutes 45
+        run: npm run simulate -- ${{ matrix.flags }} --from "$((100000000 + GITHUB_RUN_NUMBER * 10000))" --seeds 10000 --minutes 45

@@ -2,7 +2,6 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { LOW_THRESHOLDS_VARIABLE } from '../../lib/storage/table/thresholds.ts';
 import { eventually } from '../support/cluster.ts';
 import type { NodeProcess } from '../support/node-process.ts';
 import { startLoneNode } from '../support/start-lone-node.ts';
@@ -17,7 +16,7 @@ describe('a node process, while its table is being copied', () => {
     directory = await mkdtemp(join(tmpdir(), 'shiplog-copying-'));
     node = await startLoneNode({
       dataDirectory: directory,
-      variables: { NODE_OPTIONS: `--import=${ENDLESS_COPIES}`, [LOW_THRESHOLDS_VARIABLE]: '1' },
+      variables: { NODE_OPTIONS: `--import=${ENDLESS_COPIES}` },
     });
   });
   afterEach(async () => {

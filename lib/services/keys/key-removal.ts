@@ -13,7 +13,6 @@ import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { KeyPage } from '../../storage/table/scans.ts';
 import { keysInRowOrder } from '../../storage/table/row-order.ts';
-import { thresholds } from '../../storage/table/thresholds.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { Listed } from './key-listing.ts';
 import type { KeyRemoval } from '../write-api.ts';
@@ -104,7 +103,7 @@ async function* batchesOf(
   }
 }
 
-/** The first page comes in key order, so a small range needs only one query. */
+/** The first page comes in key order, so a small range needs one query, not the three of row order. */
 async function* pagesOf(
   { store, nowMs }: RemovalDependencies['listed'],
   range: KeyRange,
@@ -115,7 +114,7 @@ async function* pagesOf(
     // `PageSweeper` deletes the pages of the deleted collections.
     pages: 'hidden',
     nowMs,
-    limit: thresholds.rowOrderKeys,
+    limit: PAGE_KEYS,
     isReverse: false,
     detail: 'key',
     bytesMax: 0,
@@ -124,8 +123,7 @@ async function* pagesOf(
   });
   yield first;
   if (first.isLast) return;
-  const last = first.entries.at(-1);
-  const bounds = boundsOf(last === undefined ? range : { ...range, after: last.key });
+  const bounds = boundsOf({ ...range, after: first.entries.at(-1)!.key });
   // Keys that are written after the first page are not deleted.
   yield* keysInRowOrder(store, { bounds, nowMs, throughLsn: first.lsn, limit: PAGE_KEYS });
 }

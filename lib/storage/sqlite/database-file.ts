@@ -3,11 +3,9 @@
  * gets the id of the new cluster. Runs in a worker thread.
  */
 import type { Database } from 'better-sqlite3';
-import { statSync } from 'node:fs';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { scanFile } from './scan/file-scan.ts';
-import { thresholds } from '../table/thresholds.ts';
 import { readAppliedRecord } from './schema.ts';
 import { assertSchema } from './schema-check.ts';
 import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
@@ -19,11 +17,7 @@ import type { FileCheck } from './store-calls.ts';
  * is damaged.
  */
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
-  const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-  const isSound =
-    depth !== 'schema' &&
-    sizeBytes >= thresholds.fileScanBytes &&
-    scanFile(path, { comparesIndexes: depth === 'all' });
+  const isSound = depth !== 'schema' && scanFile(path, { comparesIndexes: depth === 'all' });
   return withFile(path, { readonly: true }, (database) =>
     isSound ? readAppliedRecord(database) : check(database, path, depth),
   );
@@ -48,7 +42,7 @@ export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecor
   });
 }
 
-/** Has SQLite judge a file that is small, or that the scan did not accept. This reads the file in random order. */
+/** Has SQLite judge a file that the scan did not accept. This reads the file in random order. */
 function check(database: Database, path: string, depth: FileCheck): AppliedRecord {
   assertSchema(database, path);
   if (depth === 'schema') return readAppliedRecord(database);

@@ -16,7 +16,7 @@ import { DamageSearch } from '../../protocol/damage-search.ts';
 import { readRowRecord } from '../table/row-record.ts';
 import type { TableDigest } from '../table/store.ts';
 import { TableDigester } from '../table/table-digest.ts';
-import { thresholds } from '../table/thresholds.ts';
+import { tableBytesOf } from './schema.ts';
 import { SPARE_BYTES, sortRows } from './sorted-rows.ts';
 
 type RowsDigest = Omit<TableDigest, 'lsn' | 'chain'>;
@@ -27,13 +27,8 @@ const SORT_SUFFIX = '.sort-';
  * The connection must be in a transaction.
  * @param checkWanted is called for each row, and throws to give up.
  */
-export async function digestRows(
-  database: Database,
-  tableBytes: number,
-  checkWanted: () => void,
-): Promise<RowsDigest> {
-  const sorts =
-    tableBytes >= thresholds.sortedDigestBytes && freeBytesBeside(database.name) >= tableBytes + SPARE_BYTES;
+export async function digestRows(database: Database, checkWanted: () => void): Promise<RowsDigest> {
+  const sorts = freeBytesBeside(database.name) >= tableBytesOf(database) + SPARE_BYTES;
   try {
     const digest = sorts ? await digestBySorting(database, checkWanted) : undefined;
     if (digest !== undefined) return digest;
@@ -76,7 +71,7 @@ async function digestBySorting(database: Database, checkWanted: () => void): Pro
   return digest.finish();
 }
 
-function digestByIndex(database: Database, checkWanted: () => void): RowsDigest {
+export function digestByIndex(database: Database, checkWanted: () => void): RowsDigest {
   const digest = new RowDigester();
   const rows = database.prepare<[], [Buffer, Buffer, number, number | null]>(
     'SELECT CAST(key AS BLOB), CAST(value AS BLOB), lsn, expires_at_ms FROM kv ORDER BY key',

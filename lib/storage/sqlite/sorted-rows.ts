@@ -10,13 +10,14 @@ import { ExternalSort } from '../../env/sort/external-sort.ts';
 import { RunFile } from '../../env/sort/run-file.ts';
 import type { KeyBounds } from '../../protocol/key-range.ts';
 import { RECORD_KIND, addRowRecord } from '../table/row-record.ts';
-import { thresholds } from '../table/thresholds.ts';
 import { WITHIN_BOUNDS } from './key-pages.ts';
 import { keepFewPages } from './sqlite-connection.ts';
 import { runScan } from './sqlite-scans.ts';
 
 /** The sort leaves this much of the disk to the log. */
 export const SPARE_BYTES = 64 * MIB;
+/** The sort keeps this much in memory, and the rest in its temporary file. */
+const RUN_BYTES = 16 * MIB;
 
 export interface RowSortOptions {
   /** The name with which the temporary file is created. The file is smaller than the table. */
@@ -83,7 +84,7 @@ function newSort(database: Database, path: string): ExternalSort {
   const walBytesBefore = walBytes();
   const spareBytes = (): number => SPARE_BYTES + Math.max(0, walBytes() - walBytesBefore);
   const file = { disk: new RealDisk(), path, spareBytes, dataSync: true };
-  return new ExternalSort(() => RunFile.create(file), thresholds.sortRunBytes);
+  return new ExternalSort(() => RunFile.create(file), RUN_BYTES);
 }
 
 /** A disk reads about this many consecutive pages in the time of one at another place. */

@@ -20,7 +20,6 @@ import { scanFile } from '../sqlite/scan/file-scan.ts';
 import { readAppliedState } from '../sqlite/schema.ts';
 import { openReader } from '../sqlite/sqlite-connection.ts';
 import type { AppliedState } from '../table/store.ts';
-import { thresholds } from '../table/thresholds.ts';
 import { findDamagedCollections } from './damaged-collections.ts';
 import { type Finding, FindingList } from './finding.ts';
 import { type AppliedInLog, type LogVerification, verifyLog } from './log-verification.ts';
@@ -188,9 +187,8 @@ async function openDatabase(disk: Disk, path: string, findings: FindingList): Pr
     findings.add({ about: 'database', message: `${path} is missing` });
     return undefined;
   }
-  const isLarge = file.kind === 'file' && file.sizeBytes >= thresholds.fileScanBytes;
   return readOrReport(findings, path, () => {
-    const isSound = isLarge && isAcceptedByScan(path);
+    const isSound = file.kind === 'file' && isAcceptedByScan(path);
     const database = openReader(path);
     if (isSound) return database;
     try {

@@ -11,7 +11,7 @@ import { RealRandom } from '../../../lib/env/real-random.ts';
 import { RESTORE_MARK_FILE } from '../../../lib/storage/directory/data-directory.ts';
 import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
 import { scanFile } from '../../../lib/storage/sqlite/scan/file-scan.ts';
-import { thresholds } from '../../../lib/storage/table/thresholds.ts';
+import { PAGE_COPY_BYTES_MIN } from '../../../lib/storage/sqlite/snapshot-export.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { encodeOperations } from '../../../lib/protocol/operation-codec.ts';
 import { put } from '../../support/log-writer.ts';
@@ -32,7 +32,7 @@ describe('the snapshot of a large table', function () {
     if (worn === undefined) {
       createWornTable(path, { rowCount: 50_000 }).close();
       worn = readFileSync(path);
-      expect(worn.length).to.be.above(thresholds.fileScanBytes);
+      expect(worn.length).to.be.above(PAGE_COPY_BYTES_MIN);
     }
     writeFileSync(path, worn);
   });
@@ -108,7 +108,7 @@ describe('the snapshot of a large table', function () {
         INSERT INTO kv SELECT 'job/' || id, printf('%.1900c', 'v'), 1, NULL, NULL FROM job`);
       database.exec("UPDATE kv SET value = 'done'");
     });
-    expect(statSync(path).size).to.be.above(thresholds.fileScanBytes);
+    expect(statSync(path).size).to.be.above(PAGE_COPY_BYTES_MIN);
     expect(await exportCopy()).to.equal(false);
     expectSoundCopy();
     expect(statSync(copy).size).to.be.below(3 * MIB);

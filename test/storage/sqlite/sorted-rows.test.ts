@@ -8,9 +8,10 @@ import { createSandbox } from 'sinon';
 import { DiskFullError } from '../../../lib/base/errors.ts';
 import { GIB } from '../../../lib/base/limits.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { ExternalSort } from '../../../lib/env/sort/external-sort.ts';
 import { RunFile } from '../../../lib/env/sort/run-file.ts';
 import { formatPageIndex, pageKeyOf } from '../../../lib/protocol/pages.ts';
-import { digestRows } from '../../../lib/storage/sqlite/digest-rows.ts';
+import { digestByIndex, digestRows } from '../../../lib/storage/sqlite/digest-rows.ts';
 import {
   KEYED_ROW_FIELDS,
   type RowTuple,
@@ -20,7 +21,6 @@ import { SortedCopy } from '../../../lib/storage/sqlite/sorted-copy.ts';
 import { SPARE_BYTES } from '../../../lib/storage/sqlite/sorted-rows.ts';
 import { openWriter } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
-import { thresholds } from '../../../lib/storage/table/thresholds.ts';
 import { findDamagedCollections } from '../../../lib/storage/verify/damaged-collections.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -37,8 +37,8 @@ describe('the rows of a table that are sorted by key', () => {
     directory = mkdtempSync(join(tmpdir(), 'shiplog-sorted-'));
     createSqliteDatabase(join(directory, 'store'), { clusterId: 'c'.repeat(32) });
     database = openWriter(join(directory, 'store'));
-    sandbox.stub(thresholds, 'sortRunBytes').value(20_000);
-    sandbox.stub(thresholds, 'sortedDigestBytes').value(1);
+    let rowCount = 0;
+    sandbox.stub(ExternalSort.prototype, 'isFull').get(() => (rowCount += 1) % 200 === 0);
   });
 
   afterEach(() => {
@@ -71,10 +71,8 @@ describe('the rows of a table that are sorted by key', () => {
   }
 
   const copyOf = (prefix: string): Promise<SortedCopy> =>
-    SortedCopy.of(database, { path: join(directory, 'copy'), prefix }, thresholds.sortedCopyBytes);
-  const digestByIndex = (): Promise<unknown> => digestRows(database, 0, () => {});
-  const digestBySorting = (): Promise<unknown> =>
-    digestRows(database, thresholds.sortedDigestBytes, () => {});
+    SortedCopy.of(database, { path: join(directory, 'copy'), prefix });
+  const digestBySorting = (): Promise<unknown> => digestRows(database, () => {});
 
   for (const seed of [1, 2, 3]) {
     it(`are those that the index gives, for large and small prefixes (seed ${seed})`, async () => {
@@ -99,7 +97,7 @@ describe('the rows of a table that are sorted by key', () => {
 
     it(`have the digest and the damaged collections that the index gives (seed ${seed})`, async () => {
       fill(seed);
-      const expected = await digestByIndex();
+      const expected = digestByIndex(database, () => {});
       const prepare = sandbox.spy(database, 'prepare');
       expect(await digestBySorting()).to.deep.equal(expected);
       expect(prepare.args.join()).not.to.match(/value[^;]*?expires_at_ms FROM kv ORDER BY key/);
@@ -126,7 +124,7 @@ describe('the rows of a table that are sorted by key', () => {
 
   it('leave the digest to the index if the disk lacks room, at first or later', async () => {
     fill(1);
-    const expected = await digestByIndex();
+    const expected = digestByIndex(database, () => {});
     const create = sandbox.spy(RunFile, 'create');
     sandbox.stub(RealDisk.prototype, 'freeBytes').resolves(SPARE_BYTES).onFirstCall().resolves(GIB);
     expect(await digestBySorting()).to.deep.equal(expected);

@@ -22,7 +22,7 @@ export async function readTable(
   url: string,
   lsn: number,
   workbench: Workbench,
-): Promise<{ readonly rows: ReadonlyMap<string, Reading>; readonly format: number }> {
+): Promise<{ readonly rows: ReadonlyMap<string, Reading> }> {
   const { epoch, content } = await downloadSnapshot(url, lsn);
   const path = workbench.path('snapshot.sqlite');
   writeFileSync(path, content);
@@ -41,7 +41,6 @@ export async function readTable(
     );
     return {
       rows: readings,
-      format: database.prepare('PRAGMA user_version').get()!['user_version'] as number,
     };
   } finally {
     database.close();

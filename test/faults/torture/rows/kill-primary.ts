@@ -5,7 +5,7 @@ export const killPrimary = faultRow({
   summary: 'kill -9 of the primary under load, restart',
   requirements: [],
   rounds: { full: 1_000, release: 20, short: 2 },
-  runsBothWays: true,
+  hasBulkKeys: true,
   fault: () => ({
     writersGoOn: false,
     strike: async ({ primary }) => {

@@ -24,7 +24,7 @@ export const killRecovery = faultRow({
   summary: 'kill -9 of the primary under load, and again while it recovers',
   requirements: [],
   rounds: { full: 200, release: 10, short: 0 },
-  runsBothWays: true,
+  hasBulkKeys: true,
   fault: (context) => {
     const recovery = new InterruptedRecovery(context.random);
     return {

@@ -5,7 +5,7 @@ export const killReplica = faultRow({
   summary: 'kill -9 of the replica under load, restart while writes go on',
   requirements: [],
   rounds: { full: 500, release: 20, short: 0 },
-  runsBothWays: true,
+  hasBulkKeys: true,
   fault: () => ({
     writersGoOn: true,
     strike: async ({ replica }) => {

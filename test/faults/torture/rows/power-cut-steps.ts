@@ -49,7 +49,6 @@ export const powerCutSteps: Row = {
   summary: 'power cut of a node at a step of a snapshot install, or of a switchover, under load at ack=1',
   requirements: [...POWER_REQUIREMENTS, 'strace'],
   rounds: { full: 130, release: STEPS.length, short: 3 },
-  runsBothWays: true,
   run: async (context) => {
     const { workbench, random, nodeEnvironment } = context;
     // strace counts for each thread: with one for all files, the second call is the second.

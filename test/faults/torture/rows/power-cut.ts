@@ -48,7 +48,7 @@ export const powerCut = withEarlyRounds(
     summary: SUMMARY,
     requirements: REQUIREMENTS,
     rounds: { full: 1_000, release: 25, short: 0 },
-    runsBothWays: true,
+    hasBulkKeys: true,
     fileSystem: 'ext4',
     fault: cutOnAndOn,
   }),
@@ -59,7 +59,7 @@ export const powerCutXfs = faultRow({
   summary: `the same on xfs: ${SUMMARY}`,
   requirements: [...REQUIREMENTS, 'mkfs.xfs'],
   rounds: { full: 50, release: 15, short: 0 },
-  runsBothWays: true,
+  hasBulkKeys: true,
   fileSystem: 'xfs',
   fault: cutOnAndOn,
 });
@@ -69,7 +69,7 @@ export const powerCutBtrfs = faultRow({
   summary: `the same on btrfs: ${SUMMARY}`,
   requirements: [...REQUIREMENTS, 'mkfs.btrfs'],
   rounds: { full: 50, release: 15, short: 0 },
-  runsBothWays: true,
+  hasBulkKeys: true,
   fileSystem: 'btrfs',
   fault: cutOnAndOn,
 });

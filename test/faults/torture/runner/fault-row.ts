@@ -29,7 +29,7 @@ export function faultRow({ fileSystem, ...row }: FaultRowOptions): FaultRow {
       const disks = fileSystem && (await makeDisks(context.workbench, fileSystem));
       const fault = row.fault({ ...context, ...(disks !== undefined && { disks }) });
       // A spread would freeze the fault's getters.
-      return runCampaign(context, Object.assign(fault, { hasBulkKeys: row.runsBothWays === true }), disks);
+      return runCampaign(context, Object.assign(fault, { hasBulkKeys: row.hasBulkKeys === true }), disks);
     },
   };
 }

@@ -5,7 +5,6 @@
  */
 import { availableParallelism } from 'node:os';
 
-import { LOW_THRESHOLDS_VARIABLE } from '../../../../lib/storage/table/thresholds.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type RoundProgress, type Row, type RowResult, sumOf } from './row.ts';
 import { Workbench } from '../rig/workbench.ts';
@@ -57,13 +56,11 @@ export async function runRow(row: Row, options: RowRunOptions): Promise<RowRepor
   let done = 0;
   const onRound = (progress: RoundProgress): void => options.onRound?.({ ...progress, round: (done += 1) });
 
-  const runShare = async (share: Share, random: SeededRandom, index: number): Promise<RowResult> => {
+  const runShare = async (share: Share, random: SeededRandom): Promise<RowResult> => {
     const workbench = Workbench.open(options.directory);
-    const isLow = row.runsBothWays === true && index % 2 === 1;
-    const nodeEnvironment = isLow ? { ...process.env, [LOW_THRESHOLDS_VARIABLE]: '1' } : process.env;
     let isClean = false;
     try {
-      const result = await row.run({ ...share, random, workbench, nodeEnvironment, onRound });
+      const result = await row.run({ ...share, random, workbench, nodeEnvironment: process.env, onRound });
       isClean = result.findings.length === 0;
       return result;
     } finally {
@@ -74,11 +71,11 @@ export async function runRow(row: Row, options: RowRunOptions): Promise<RowRepor
   const shares =
     row.isOneCluster === true
       ? [{ firstRound: 1, rounds: options.rounds }]
-      : sharesOf(options.rounds, options.jobs, row.runsBothWays === true ? 2 : 1);
+      : sharesOf(options.rounds, options.jobs);
   const seeds = new SeededRandom(options.seed);
-  const clusters = shares.map((share, index) => ({ share, random: seeds.fork(), index }));
+  const clusters = shares.map((share) => ({ share, random: seeds.fork() }));
   const ends = await Promise.allSettled(
-    runInTurn(clusters, options.jobs, ({ share, random, index }) => runShare(share, random, index)),
+    runInTurn(clusters, options.jobs, ({ share, random }) => runShare(share, random)),
   );
 
   const failures = ends.flatMap((end) => (end.status === 'rejected' ? [end.reason as Error] : []));
@@ -91,9 +88,8 @@ export async function runRow(row: Row, options: RowRunOptions): Promise<RowRepor
 }
 
 /** Rounds 1 to `rounds`, in ranges of nearly the same length, one for each cluster. */
-export function sharesOf(rounds: number, jobs: number, countMin = 1): readonly Share[] {
+export function sharesOf(rounds: number, jobs: number): readonly Share[] {
   const count = Math.max(
-    Math.min(countMin, rounds),
     Math.ceil(rounds / ROUNDS_PER_CLUSTER_MAX),
     Math.min(jobs, Math.floor(rounds / ROUNDS_PER_CLUSTER_MIN)),
   );

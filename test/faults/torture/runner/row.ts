@@ -22,8 +22,8 @@ export interface Row {
    * help.
    */
   readonly isOneCluster?: true;
-  /** Every other cluster takes the paths for large tables (lib/storage/table/thresholds.ts). */
-  readonly runsBothWays?: true;
+  /** The load includes keys that expire, and range deletes. */
+  readonly hasBulkKeys?: true;
   /** The row fails if a recovery takes too long, so a release run starts no other row beside it. */
   readonly judgesTime?: true;
   /**
