@@ -1,27 +1,23 @@
 /** A collection that release 0.31.0 has let lose a page, in the hands of this release's commands. */
+import { cpSync } from 'node:fs';
 import { expect } from 'chai';
-import { connect } from '../../lib/client/index.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { collectionOf } from '../support/paged-collection.ts';
-import { checkOut, releases } from '../support/previous-version.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
+
+/** That release has written both collections of the test in one batch, and then deleted a leaf of `broken`. */
+const FIXTURE = new URL('../fixtures/damaged-collection', import.meta.url);
+const BEFORE_DAMAGE = '1.509f-9';
 
 describe('a damaged collection of release 0.31.0', () => {
   const [broken, whole] = [collectionOf('broken', ['a', 'b']), collectionOf('whole', ['c', 'd'])];
   let cluster: TestCluster;
   let primary: NodeProcess;
   let replica: NodeProcess;
-  let beforeDamage: string;
 
   before(async () => {
     cluster = await TestCluster.create();
-    const release = releases().find(({ version }) => version === '0.31.0')!;
-    primary = await cluster.start('primary', {}, checkOut(release, `${cluster.directory}/release`));
-    const db = connect(primary.url);
-    const rows = [broken.root, ...broken.pages, whole.root, ...whole.pages];
-    beforeDamage = (await db.batch(rows.map(({ key, value }) => ({ set: key, value })))).position!;
-    await db.del(broken.pages[1]!.key);
-    await primary.stop();
+    cpSync(FIXTURE, `${cluster.directory}/primary`, { recursive: true });
     primary = await cluster.start('primary');
     replica = await cluster.start('replica', { follow: primary.url });
   });
@@ -61,7 +57,7 @@ describe('a damaged collection of release 0.31.0', () => {
 
   it('is mended by an undo', async () => {
     expect(
-      (await shiplog(['undo', '--key', 'broken', '--to', beforeDamage, '--yes', '--url', primary.url])).code,
+      (await shiplog(['undo', '--key', 'broken', '--to', BEFORE_DAMAGE, '--yes', '--url', primary.url])).code,
     ).to.equal(0);
     expect((await shiplog(['verify', primary.url, replica.url])).code).to.equal(0);
   });

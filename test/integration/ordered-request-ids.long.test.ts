@@ -1,14 +1,12 @@
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import Database from 'better-sqlite3';
 import { requestIdsOf } from '../../lib/http/request/request-ids.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
-import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
-import { LAUNCHER } from '../support/program.ts';
-import { skipNaming } from '../support/requires.ts';
 
-/** This release looks up idempotency keys only by their hash. */
-const EARLIER = releases().find(({ version }) => version === '0.11.0')!;
+/** Release 0.11 has stored the two sets of the last test here, under the hashes of their idempotency keys. */
+const FIXTURE = new URL('../fixtures/hashed-request-ids', import.meta.url);
 
 /** Sends a set with an idempotency key, and describes the answer. */
 async function set(node: NodeProcess, path: string, key: string, body = 'wört'): Promise<string> {
@@ -57,18 +55,14 @@ describe('a set with an idempotency key that ends in a count', () => {
     expect(await storedIdsOf(primary)).to.include(requestIdsOf('client-1').requestId);
   });
 
-  it('is recognized in the data of a release that stored it under its hash', async function () {
-    if (!isInHistory(EARLIER)) {
-      skipNaming(this, `needs commit ${EARLIER.commit}, which a shallow clone lacks`);
-    }
-    const node = await cluster.start('node', {}, checkOut(EARLIER, join(cluster.directory, 'earlier')));
-    const paths = ['plain', 'timed?ttl=1h'];
-    const byOld = [await set(node, paths[0]!, 'client-1'), await set(node, paths[1]!, 'client-2')];
-
-    await node.stop();
-    node.program = LAUNCHER;
-    await node.restart();
-    expect(await set(node, paths[0]!, 'client-1')).to.equal(`${byOld[0]} again`);
-    expect(await set(node, paths[1]!, 'client-2')).to.equal(`${byOld[1]} again`);
+  it('is recognized in the data of a release that stored it under its hash', async () => {
+    cpSync(FIXTURE, join(cluster.directory, 'node'), { recursive: true });
+    // The records must not age with the fixture.
+    new Database(join(cluster.directory, 'node/gen-000001/store.sqlite'))
+      .exec(`UPDATE answers SET wall_ms = ${Number.MAX_SAFE_INTEGER}`)
+      .close();
+    const node = await cluster.start('node');
+    expect(await set(node, 'plain', 'client-1')).to.equal('200 "1.daa8-2" again');
+    expect(await set(node, 'timed?ttl=1h', 'client-2')).to.equal('200 "1.daa8-4" again');
   });
 });
