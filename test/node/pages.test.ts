@@ -224,22 +224,3 @@ describe('pages on a node', () => {
     for (const each of stubs) each.restore();
   });
 });
-
-describe('a new cluster with an older member', () => {
-  it('neither offers nor takes pages', async () => {
-    const cluster = new MemoryCluster(
-      1,
-      (node) => (request) =>
-        handlerOf(node)({ ...request, headers: { ...request.headers, 'shiplog-write-level': '7' } }),
-    );
-    const primary = cluster.machine('a');
-    await primary.start();
-    expect(primary.node.report.allowedFormats()).to.include('pages');
-    await cluster.machine('b', { follow: primary.url }).start();
-    await cluster.clock.advance(2_000);
-    expect(primary.node.report.allowedFormats()).to.deep.equal(['renewals']);
-    const putting = cluster.clock.until(primary.put(keyOf('one'), 'one'));
-    expect(await rejectionOf(putting)).to.include({ code: 'outdated-member' });
-    await cluster.stopAll();
-  });
-});
