@@ -10,9 +10,7 @@ import type { RequestedOperation } from '../../lib/protocol/requested-operation.
 import type { CommitRequest } from '../../lib/write/commit-request.ts';
 import { GroupCommit } from '../../lib/write/group-commit.ts';
 import { UndoPair, del, engineOf, put } from '../services/past/undo-pair.ts';
-import { rejectionOf } from '../env/rejection.ts';
 import { commitSingle } from '../support/execute.ts';
-import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 import {
   type PagedCollection,
   changeOf,

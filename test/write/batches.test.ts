@@ -300,6 +300,7 @@ describe('a batch in group commit', () => {
 });
 
 describe('a large batch in group commit', () => {
+  const request = { requestId: 'a'.repeat(32), fingerprint: 'b'.repeat(16) };
   const page = 'x'.repeat(MIB);
 
   it('is refused for good if it exceeds the whole queue', async () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { spy } from 'sinon';
 import { executeBatch } from '../../lib/services/write-api.ts';
-import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
+import { formatPageIndex } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import { UndoPair, del, engineOf, failureOf, put } from '../services/past/undo-pair.ts';
 import { executeSingle } from '../support/execute.ts';

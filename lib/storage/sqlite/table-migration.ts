@@ -74,7 +74,9 @@ export function formatOf(database: Database): number {
 /** Returns the SQL of the objects that a file of this one's format must have, by name. */
 export function schemaOfFormat(database: Database): Map<string, string> {
   const format = formatOf(database);
-  const schema = new Map(Object.entries(SCHEMA).filter(([name]) => format >= (FIRST_FORMAT[name] ?? 1)));
+  const schema = new Map<string, string>(
+    Object.entries(SCHEMA).filter(([name]) => format >= (FIRST_FORMAT[name] ?? 1)),
+  );
   const hasOldIndex = format < 13 || hasObject(database, DEADLINE_INDEX_NAME);
   if (hasOldIndex && schema.delete('kv_by_expiry_bucket')) schema.set(DEADLINE_INDEX_NAME, DEADLINE_INDEX);
   return schema;

@@ -59,8 +59,8 @@ describe('listing keys while many expired keys wait for their deletion', () => {
     database.exec('CREATE TEMP VIEW kv AS SELECT rowid AS rowid, * FROM main.kv WHERE visit(key)');
     // A view has no index, so the queries of the expiry index count their entries themselves.
     const prepare = database.prepare.bind(database);
-    database.prepare = ((sql: string) =>
-      prepare(sql.replace(/kv INDEXED BY \w+ WHERE/, 'main.$& visit(lsn) AND'))) as Database['prepare'];
+    database.prepare = (sql: string) =>
+      prepare(sql.replace(/kv INDEXED BY \w+ WHERE/, 'main.$& visit(lsn) AND'));
   });
 
   beforeEach(() => {

@@ -105,7 +105,8 @@ describe('the migration of a table', () => {
     };
     let isAnnounced = false;
     const store = await SqliteStore.open({ path, logger, onMigration: () => (isAnnounced = true) });
-    const due = await store.dueKeys(2, 10).finally(() => store.close());
+    const due = await store.dueKeys(2, 10);
+    await store.close();
     expect(due.map(({ key }) => key)).to.deep.equal(['k1', 'k2']);
     expect(lines.join()).to.match(/step 1 of 2.*step 2 of 2.*migrated the table/);
     expect(isAnnounced).to.equal(true);

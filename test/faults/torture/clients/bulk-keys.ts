@@ -1,7 +1,6 @@
 /** A load of keys that expire, and of ranges that are deleted, with its judge. `Workload` writes neither. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { LOW_THRESHOLDS_VARIABLE } from '../../../../lib/storage/table/thresholds.ts';
 import type { NodeProcess } from '../../../support/node-process.ts';
 import type { Finding } from '../checks/history-check.ts';
 import { readTable } from '../checks/table-reader.ts';
@@ -32,7 +31,7 @@ export class BulkKeys {
   }
 
   get notes(): readonly string[] {
-    return [`${this.#isLow ? 'low' : 'usual'} thresholds, ${this.#deletionCount} range deletes`];
+    return [`${this.#deletionCount} range deletes`];
   }
 
   start(load: Load, url: string): void {
@@ -62,10 +61,6 @@ export class BulkKeys {
       if (isSettled || performance.now() > deadlineMs) return findings;
       await sleep(200);
     }
-  }
-
-  get #isLow(): boolean {
-    return this.#context.nodeEnvironment[LOW_THRESHOLDS_VARIABLE] !== undefined;
   }
 
   async #writeAndDelete(url: string): Promise<void> {
