@@ -69,14 +69,9 @@ describeOnBothPaths('the gateway', (path) => {
       expect(other.link.requests).to.have.length.below(12);
     });
 
-    it("spares a gateway whose prefix is a database above 15, unless that is the client's own", async () => {
-      await using neighbour = await GatewayRig.start(node, { path, prefix: `${rig.prefix}17/` });
-      await neighbour.wire.call('set', 'login', 'ann');
-      await rig.wire.pipeline([['select', '0'], ['set', '0/page', 'v'], ['flushall']]);
-      expect(await neighbour.wire.call('get', 'login')).to.equal('$3 ann');
-      expect(await storedKeyCount()).to.equal(1);
-      expect(rig.local.log.join()).to.include('FLUSHDB in database 17');
-      await rig.wire.pipeline([['select', '17'], ['flushall']]);
+    it("flushes keys that begin with a database's number, in each database", async () => {
+      const sets = ['0/login', 'cursors/1'].map((key) => ['set', key, 'v']);
+      await rig.wire.pipeline([['select', '17'], ...sets, ['select', '0'], ...sets, ['flushall']]);
       expect(await storedKeyCount()).to.equal(0);
     });
 

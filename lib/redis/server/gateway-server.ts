@@ -9,6 +9,7 @@ import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credenti
 import { createMetricsServer } from '../../env/observe/metrics-server.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { Gateway, type GatewayOptions, type GatewaySettings } from '../gateway/gateway.ts';
+import { flushesOther } from '../gateway/store/databases.ts';
 import { isMisconfiguration } from '../gateway/store/misconfiguration.ts';
 import { gatewayMetrics } from './gateway-metrics.ts';
 import {
@@ -89,6 +90,13 @@ export class GatewayServer {
       const need = host === undefined ? undefined : missingProtection(host, options);
       if (need !== undefined) throw new ShiplogError('bad-flag', `a gateway on ${host} needs ${need}`);
     }
+    if (flushesOther(GATEWAY_DEFAULTS.prefix, options.prefix)) {
+      throw new ShiplogError(
+        'bad-flag',
+        `FLUSHALL on a gateway with the default prefix would delete the keys under --prefix ${options.prefix}: ` +
+          `choose a prefix outside ${GATEWAY_DEFAULTS.prefix}, and copy any keys there as docs/redis/gateway.md describes`,
+      );
+    }
     const server = new GatewayServer(context, gatewayOptions);
     try {
       await server.#tryCluster();
@@ -119,12 +127,6 @@ export class GatewayServer {
     this.#context = context;
     const name = `${hostname()}:${process.pid}`;
     this.#gateway = new Gateway({ ...options, ...accessOf(settings), environment, version, name, log });
-    const { prefix } = GATEWAY_DEFAULTS;
-    if (options.prefix.startsWith(prefix) && /^\d+(?:\/|$)/.test(options.prefix.slice(prefix.length))) {
-      log.warn(
-        `--prefix ${options.prefix} lies within a database of gateways with the prefix ${prefix}, whose flushes can delete its keys`,
-      );
-    }
     this.#tls = settings.tls?.identity && this.#tlsAcceptor(settings.tls.identity);
   }
 

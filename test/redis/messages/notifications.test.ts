@@ -61,6 +61,14 @@ describe('keyspace notifications', () => {
     expect(await eventsAfter(listener, ...steps)).to.equal('__keyevent@0__:del kEg, kK$ set');
   });
 
+  it('come for keys that begin with a number, in a high database too', async () => {
+    using listener = await listen('__keyspace@*__:*');
+    const steps = ['select 20', 'set 42/settings 1', 'set cursors/1 1', 'select 0'];
+    expect(await eventsAfter(listener, ...steps)).to.equal(
+      '__keyspace@20__:42/settings set, __keyspace@20__:cursors/1 set',
+    );
+  });
+
   it('go on after FLUSHALL, and after a delete of the setting', async () => {
     using listener = await listen();
     expect(await eventsAfter(listener, 'set a 1', 'flushall')).to.equal('a set, a del');

@@ -23,10 +23,10 @@ describe('the start of a gateway', () => {
   }
 
   /** Returns the error that stops the start, or `started`. */
-  async function outcomeOf(url: string): Promise<string> {
+  async function outcomeOf(url: string, prefix: string = GATEWAY_DEFAULTS.prefix): Promise<string> {
     const terminal = { warn: () => {}, note: () => {} };
     const context = { environment: createRealEnvironment(), terminal, version: '0.0.0' };
-    const options = { ...GATEWAY_DEFAULTS, settings: { urls: [url] }, addresses: [] };
+    const options = { ...GATEWAY_DEFAULTS, prefix, settings: { urls: [url] }, addresses: [] };
     return GatewayServer.start(context, options).then(
       (server) => server.close().then(() => 'started'),
       String,
@@ -60,6 +60,18 @@ describe('the start of a gateway', () => {
     const outcome = await outcomeOf(`http://${await addressOf(node)}`);
     expect(outcome).to.include(problem.detail);
     expect(outcome).to.include('--prefix');
+  });
+
+  it('fails with a prefix whose keys FLUSHALL of a default gateway would delete, and with no other', async () => {
+    const node = createServer((_request, response) => response.writeHead(403).end());
+    const url = `http://${await addressOf(node)}`;
+    for (const prefix of ['redis/42/', 'redis/0/shop/', 'redis/1023/', 'redis/4', 'redis/cursors/']) {
+      expect(await outcomeOf(url, prefix), prefix).to.include('FLUSHALL');
+    }
+    // These get as far as the node's refusal.
+    for (const prefix of ['redis/', 'redis/1024/', 'redis/007/', 'redis/shop/', 'shop/42/']) {
+      expect(await outcomeOf(url, prefix), prefix).to.include('403');
+    }
   });
 
   it("goes on if the nodes' name is not in DNS yet, or if they refuse connections", async () => {

@@ -8,11 +8,6 @@ import type { FlushNote } from '../../protocol/flush-note.ts';
 import { brokenOff, isUnknownOutcome } from '../caller.ts';
 import type { Session } from './session.ts';
 
-interface Selection {
-  readonly prefix: string;
-  readonly spares?: (storedKey: string) => boolean;
-}
-
 interface DeleteBatch {
   readonly deletes: readonly { readonly del: string }[];
   /** The position at which the keys were listed. */
@@ -31,7 +26,7 @@ export async function flushDatabase(session: Session): Promise<void> {
   const { prefix } = database.layout;
   await context.queue.waitForPlaceholders(caller);
   await caller.call('read', (options) => context.cluster.resolveInDoubt({ prefix }, options));
-  await flush(session, 'FLUSHDB', [{ prefix }]);
+  await flush(session, 'FLUSHDB', [prefix]);
 }
 
 export async function flushAll(session: Session): Promise<void> {
@@ -40,11 +35,11 @@ export async function flushAll(session: Session): Promise<void> {
   await queue.waitForPlaceholders(caller);
   await caller.call('read', (options) => databases.resolveInDoubt(options));
   const indexes = await caller.call('read', (options) => databases.usedIndexes(options));
-  const selections = indexes.map((index) => ownKeysOf(session, index));
-  await flush(session, 'FLUSHALL', selections);
+  const prefixes = indexes.map((index) => databases.get(index).layout.prefix);
+  await flush(session, 'FLUSHALL', prefixes);
   // Stored SCAN cursors contain key names, so delete them too. A token that may not (403) has stored none.
   try {
-    for await (const { deletes } of batchesOf(session, [{ prefix: cursors.prefix }])) {
+    for await (const { deletes } of batchesOf(session, [cursors.prefix])) {
       if (deletes.length > 0) await caller.call('write', (options) => cluster.write(deletes, options));
     }
   } catch (error) {
@@ -52,36 +47,19 @@ export async function flushAll(session: Session): Promise<void> {
   }
 }
 
-/**
- * Selects the keys that FLUSHALL deletes in a database. `redis/42/0/x` may be our key `0/x` in database 42,
- * or the key `x` of a gateway with `--prefix redis/42/`. Such keys are spared, except in the selected
- * database.
- */
-function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
-  const { prefix } = context.databases.get(index).layout;
-  const spares = (key: string): boolean => {
-    if (index === databaseIndex || !context.databases.mayBeNeighbours(index, key)) return false;
-    context.warn(
-      `FLUSHALL spares keys that look like those of a gateway with --prefix ${prefix}; FLUSHDB in database ${index} deletes them`,
-    );
-    return true;
-  };
-  return { prefix, spares };
-}
-
 async function flush(
   session: Session,
   command: FlushNote['command'],
-  selections: readonly Selection[],
+  prefixes: readonly string[],
 ): Promise<void> {
   const { context, caller, database, connection } = session;
-  const prefix = selections.length === 1 ? selections[0]!.prefix : database.layout.gatewayPrefix;
+  const prefix = prefixes.length === 1 ? prefixes[0]! : database.layout.gatewayPrefix;
   const redisClient = `${connection.addresses.remote} ${session.name.slice(0, CLIENT_NAME_BYTES_MAX)}`.trim();
   const origin = { command, prefix, gateway: context.name, redisClient };
   let note: Omit<FlushNote, 'stage'> | undefined;
   let hasDeleted = false;
   try {
-    for await (const { deletes, position, isLast } of batchesOf(session, selections)) {
+    for await (const { deletes, position, isLast } of batchesOf(session, prefixes)) {
       if (deletes.length === 0 && !(isLast && hasDeleted)) continue;
       const keys = (note?.keys ?? 0) + deletes.length;
       note = { ...origin, positionBefore: note?.positionBefore ?? position, keys };
@@ -106,15 +84,11 @@ async function noteBreak({ context: { cluster, warn } }: Session, note: FlushNot
   }
 }
 
-async function* batchesOf(
-  session: Session,
-  selections: readonly Selection[],
-): AsyncGenerator<DeleteBatch, void> {
-  for (const selection of selections) {
-    const { prefix, spares } = selection;
+async function* batchesOf(session: Session, prefixes: readonly string[]): AsyncGenerator<DeleteBatch, void> {
+  for (const prefix of prefixes) {
     for await (const { keys, position, isLast } of pagesUnder(session, prefix)) {
-      const deletes = keys.filter(({ key }) => spares?.(key) !== true).map(({ key }) => ({ del: key }));
-      yield { deletes, position, isLast: isLast && selection === selections.at(-1) };
+      const deletes = keys.map(({ key }) => ({ del: key }));
+      yield { deletes, position, isLast: isLast && prefix === prefixes.at(-1) };
     }
   }
 }

@@ -40,17 +40,6 @@ export class Databases {
     return database;
   }
 
-  /**
-   * Returns whether a key may belong to a gateway with a longer prefix: `redis/42/0/x` is also the key `x`
-   * under the prefix `redis/42/`. Both prefixes may be in use, because releases up to 0.30 have only 16
-   * databases.
-   */
-  mayBeNeighbours(index: number, storedKey: string): boolean {
-    if (index < USUAL_COUNT) return false;
-    const [, folder] = /^([^/]*)\//.exec(storedKey.slice(this.get(index).layout.prefix.length)) ?? [];
-    return folder !== undefined && (isDatabaseName(folder) || folder === 'cursors');
-  }
-
   /** Returns undefined unless the stored key spells out a key of one of these databases. */
   redisKeyOf(storedKey: string): RedisKey | undefined {
     const slash = storedKey.indexOf('/', this.#prefix.length);
@@ -58,8 +47,7 @@ export class Databases {
     if (slash < 0 || !storedKey.startsWith(this.#prefix) || !isDatabaseName(name)) return undefined;
     const index = Number(name);
     const key = bytesOfValue(storedKey.slice(slash + 1));
-    const isOwn = this.get(index).layout.isOrdinary(key) && !this.mayBeNeighbours(index, storedKey);
-    return isOwn ? { index, key } : undefined;
+    return this.get(index).layout.isOrdinary(key) ? { index, key } : undefined;
   }
 
   /** Like `Cluster.resolveInDoubt`, for all databases. */
@@ -90,6 +78,13 @@ export class Databases {
     } while (after !== undefined);
     return indexes;
   }
+}
+
+/** Returns whether FLUSHALL of a gateway with the prefix `outer` deletes the keys of one with the prefix `inner`. */
+export function flushesOther(outer: string, inner: string): boolean {
+  if (inner === outer || !inner.startsWith(outer)) return false;
+  const folder = `${inner.slice(outer.length)}0/`.split('/', 1)[0]!;
+  return isDatabaseName(folder) || folder === 'cursors';
 }
 
 function isDatabaseName(name: string): boolean {
