@@ -35,7 +35,6 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'cli-progress': ['cli'],
   picocolors: ['env/observe'],
   'string-width': ['cli/terminal'],
-  leven: ['config'],
   'lru-cache': ['redis'],
   aws4: ['s3'],
   'fast-xml-parser': ['s3'],
