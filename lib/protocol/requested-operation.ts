@@ -10,7 +10,6 @@ import { type JsonObject, kindOf } from './json-document.ts';
 import type { DataOperation, DeleteOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 import type { Value } from './value.ts';
-import { isPageKey } from './pages.ts';
 
 /** A put whose deadline is unknown until it executes, because it has a TTL or keeps the key's deadline. */
 export interface TimedPut {
@@ -135,8 +134,4 @@ export function sizePlaceholderOf(wanted: RequestedOperation): DataOperation {
   if (!isDerived(wanted)) return wanted;
   const value = wanted.kind === 'increment' ? LONGEST_COUNT : wanted.kind === 'timed-put' ? wanted.value : '';
   return { kind: 'put', key: wanted.key, value, expiresAtMs: 0 };
-}
-
-export function putsPage({ kind, key }: RequestedOperation): boolean {
-  return (kind === 'put' || kind === 'timed-put' || kind === 'increment') && isPageKey(key);
 }

@@ -24,7 +24,7 @@ export interface Writes {
    *
    * This method does not throw. It passes a ShiplogError to `onFailed`:
    * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
-   *   `outdated-member`, `batch-too-large`, `quota-exceeded`, `damages-collection`, `evictable-queue`:
+   *   `batch-too-large`, `quota-exceeded`, `damages-collection`, `evictable-queue`:
    *   nothing was written.
    * - `not-a-number`, `out-of-range`, `limit-reached`: an increment was refused, and nothing was written.
    * - `idempotency-key-reused`: a different request has used this idempotency key, and nothing was written.

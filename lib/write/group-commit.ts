@@ -93,7 +93,7 @@ export class GroupCommit {
    * Queues a write. The result is reported once the write is synced, or earlier if there is nothing to write.
    * This method does not throw. It passes a ShiplogError to `onFailed` instead:
    * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`, `quota-exceeded`,
-   *   `outdated-member`, `damages-collection`, `evictable-queue`: nothing was written.
+   *   `damages-collection`, `evictable-queue`: nothing was written.
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: CommitRequest): void {
