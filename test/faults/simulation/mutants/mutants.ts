@@ -863,8 +863,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'storage/table/visible-table.ts',
-        from: '  show(batches: readonly Batch[], indexed?: readonly IndexedFrame[]): void {',
-        to: '  async show(batches: readonly Batch[], indexed?: readonly IndexedFrame[]): Promise<void> {',
+        from: '  show(batches: readonly Batch[], indexed?: readonly PendingRows[]): void {',
+        to: '  async show(batches: readonly Batch[], indexed?: readonly PendingRows[]): Promise<void> {',
       },
       {
         file: 'storage/table/visible-table.ts',
