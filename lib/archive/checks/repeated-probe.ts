@@ -2,6 +2,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
+import { backoffMs } from '../../env/time/backoff.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Check, CheckFailure } from '../../protocol/check-document.ts';
 import { LastProbe } from '../../protocol/last-probe.ts';
@@ -10,9 +11,7 @@ import { LastProbe } from '../../protocol/last-probe.ts';
 const INTERVALS_PER_PERIOD = 60;
 const PERIOD_MS_MIN = 10_000;
 const PERIOD_MS_MAX = 3_600_000;
-/** The pause after a failure doubles from the first of these times to the second. */
-const RETRY_MS_MIN = 1_000;
-const RETRY_MS_MAX = 60_000;
+const BACKOFF = { firstMs: 1_000, maxMs: 60_000 };
 /**
  * A store may fail now and then, so the health check fails only after this many consecutive failed probes.
  */
@@ -85,7 +84,7 @@ export class RepeatedProbe {
     if (result === undefined) return this.hurry();
     const { failure, pauseMs } = result;
     const endedMs = this.#clock.monotonicMs();
-    const retryMs = Math.min(RETRY_MS_MIN * 2 ** this.#failureCount, RETRY_MS_MAX);
+    const retryMs = backoffMs(BACKOFF, this.#failureCount);
     this.#dueMs = Math.min(this.#dueMs, endedMs + (failure === undefined ? pauseMs : retryMs));
     this.#failureCount = failure === undefined ? 0 : this.#failureCount + 1;
     if (failure === undefined) {

@@ -3,6 +3,7 @@
  * archive and reads a few objects back. If the latest snapshot or the log after it is unusable, the audit asks
  * for a new snapshot, and its check fails until that one has passed an audit.
  */
+import { backoffMs } from '../../env/time/backoff.ts';
 import type { Check } from '../../protocol/check-document.ts';
 import type { Catalog } from '../catalog.ts';
 import { ReadBack } from '../checks/read-back.ts';
@@ -134,13 +135,14 @@ export class ArchiveAudit {
 
   #pauseMs({ objects }: Catalog): number {
     const periodMs = probePeriodMs(this.#term.archive.intervalMs);
-    const doubledMs = (count: number): number => UNSETTLED_PAUSE_MS_MIN * 2 ** (count - 1);
+    const doubledMs = (count: number, maxMs: number): number =>
+      backoffMs({ firstMs: UNSETTLED_PAUSE_MS_MIN, maxMs }, count - 1);
     // A store that spoils every snapshot must not get one after the other.
-    if (this.#lossCount > 0) return Math.min(doubledMs(this.#lossCount), PERIOD_COUNT_MAX * periodMs);
+    if (this.#lossCount > 0) return doubledMs(this.#lossCount, PERIOD_COUNT_MAX * periodMs);
     const usualMs =
       periodMs * Math.min(1 + Math.floor(objects.length / OBJECTS_PER_PERIOD), PERIOD_COUNT_MAX);
     // Another node may close a new gap at any moment.
-    return this.#gappedCount > 0 ? Math.min(doubledMs(this.#gappedCount), usualMs) : usualMs;
+    return this.#gappedCount > 0 ? doubledMs(this.#gappedCount, usualMs) : usualMs;
   }
 }
 

@@ -6,6 +6,7 @@
  * A store may refuse deletions for days, or for good. The old key is then free all the same, and nothing is copied twice.
  */
 import { LogOnce } from '../../env/observe/log-once.ts';
+import { backoffMs } from '../../env/time/backoff.ts';
 import type { EncryptionStatus } from '../../protocol/archive-document.ts';
 import { idsOf } from '../encryption/archive-keys.ts';
 import type { KeyUsage, OutdatedObject } from '../encryption/key-usage.ts';
@@ -16,8 +17,8 @@ import type { ArchiveTerm } from './archive-term.ts';
 
 const OBJECTS_PER_STEP = 64;
 const RETRY_MS = 10_000;
-/** The pause after a failed deletion doubles up to this, because each attempt lists the archive. */
-const DELETION_PAUSE_MS_MAX = 3_600_000;
+/** The pause after a failed deletion grows, because each attempt lists the archive. */
+const DELETION_BACKOFF = { firstMs: RETRY_MS, maxMs: 3_600_000 };
 /** An upload that began under an older key may still arrive for this long, also from the previous primary. */
 const SETTLE_MS = 15_000;
 
@@ -34,7 +35,7 @@ export class Reencryption {
   #usage: KeyUsage | undefined;
   #isListingStale = false;
   #deletionDueMs = 0;
-  #deletionPauseMs = RETRY_MS;
+  #deletionFailureCount = 0;
   /** When to list the archive once more. It is undefined once that listing has counted the old keys' objects. */
   #recountMs: number | undefined;
   #dueMs = 0;
@@ -108,7 +109,7 @@ export class Reencryption {
     }
     if (mayDelete) {
       this.#deletionFailure.end();
-      this.#deletionPauseMs = RETRY_MS;
+      this.#deletionFailureCount = 0;
     }
     const isRecount = clock.monotonicMs() >= (this.#recountMs ?? Infinity);
     if (isRecount) this.#isListingStale = true;
@@ -173,8 +174,9 @@ export class Reencryption {
     } catch (error) {
       signal.throwIfAborted();
       this.#deletionFailure.note(error);
-      this.#deletionDueMs = source.environment.clock.monotonicMs() + this.#deletionPauseMs;
-      this.#deletionPauseMs = Math.min(2 * this.#deletionPauseMs, DELETION_PAUSE_MS_MAX);
+      this.#deletionDueMs =
+        source.environment.clock.monotonicMs() + backoffMs(DELETION_BACKOFF, this.#deletionFailureCount);
+      this.#deletionFailureCount += 1;
       return false;
     }
   }

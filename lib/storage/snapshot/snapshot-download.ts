@@ -10,6 +10,7 @@ import { dirname } from 'node:path';
 import { ERROR_KINDS, messageOf, ShiplogError } from '../../base/errors.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
+import { backoffMs } from '../../env/time/backoff.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Disk, type DiskFile, writeFully } from '../../env/disk/disk.ts';
 import type { Random } from '../../env/random.ts';
@@ -31,8 +32,7 @@ import {
  */
 const PREFERRED_WAIT_S = 5;
 const ATTEMPTS_WITHOUT_PROGRESS_MAX = 10;
-const BACKOFF_MS = 100;
-const BACKOFF_MS_MAX = 5_000;
+const BACKOFF = { firstMs: 100, maxMs: 5_000 };
 /** The bytes between two background syncs. At most twice this amount is ever unsynced. */
 const SYNC_BYTES = 32 * MIB;
 
@@ -152,8 +152,7 @@ export class SnapshotDownload {
           logger.info('the snapshot was cut; going on', { peer: baseUrl, heldBytes, reason: outcome.reason });
         }
       }
-      const backoffMs = Math.min(BACKOFF_MS * 2 ** attemptsWithoutProgress, BACKOFF_MS_MAX);
-      await sleep(clock, backoffMs * (0.5 + random.uniform()), signal);
+      await sleep(clock, backoffMs(BACKOFF, attemptsWithoutProgress, random), signal);
     }
   }
 
