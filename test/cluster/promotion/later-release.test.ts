@@ -18,6 +18,7 @@ function peer(name: string, fields: Readonly<Record<string, unknown>>): PeerStat
     end: { lsn: 5, chain: 7 },
     isReady: true,
     promises: [],
+    promisedMax: 0,
     heard: null,
     members,
     ...fields,

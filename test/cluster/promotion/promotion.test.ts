@@ -366,6 +366,7 @@ describe('a promotion', () => {
         history,
         end: { lsn: 1_000, chain: 0 },
         promises: [],
+        promisedMax: 0,
         heard: null,
         members: [],
       };
@@ -480,6 +481,7 @@ describe('a promotion', () => {
       history,
       end: { lsn: 1, chain: 0 },
       promises: [],
+      promisedMax: 0,
       heard: null,
       members: [],
     };

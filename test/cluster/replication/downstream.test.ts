@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
+import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
 import { Downstream } from '../../../lib/cluster/replication/downstream.ts';
@@ -55,7 +56,14 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
     }),
   });
   const serve = (query: string, more: Partial<TransportRequest> = {}): Promise<TransportResponse> =>
-    clock.until(downstream.sender.serve({ method: 'GET', target: `/wal?${query}`, headers: {}, ...more }));
+    clock.until(
+      downstream.sender.serve({
+        method: 'GET',
+        target: `/wal?${query}`,
+        headers: OWN_LEVEL_HEADERS,
+        ...more,
+      }),
+    );
   /** What a follower says that has all there is now. */
   const atEnd = (): string =>
     `after=${wal.end.lsn}&epoch=${EPOCH.id}&chain=${wal.end.chain.toString(16).padStart(8, '0')}`;

@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { crc32 } from 'node:zlib';
 
+import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { TransportRequest } from '../../../lib/env/network/transport.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
@@ -83,6 +84,7 @@ function documentsOf({ machines: [primary, replica] }: Pair): Documents {
     isReady: true,
     isFollowing: true,
     promises: [],
+    promisedMax: 0,
     heard: null,
     members,
   };
@@ -143,7 +145,7 @@ function requestsTo(
     target: `/wal?${Object.entries(parameters)
       .map(([name, each]) => `${name}=${each}`)
       .join('&')}`,
-    headers: {},
+    headers: OWN_LEVEL_HEADERS,
   }));
   const digest = value('5', '21').map((at) => ({
     method: 'GET',

@@ -23,6 +23,7 @@ const CONTROLS: readonly ControlFrame[] = [
     nodeId: NODE,
     nodeName: 'primary',
     members: MEMBERS,
+    writeLevel: 14,
   },
   {
     kind: 'heartbeat',

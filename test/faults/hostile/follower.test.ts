@@ -1,5 +1,6 @@
 /** Somebody with a valid token follows the primary, and lies about who it is and what it has. */
 import { expect } from 'chai';
+import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportResponse } from '../../../lib/env/network/transport.ts';
 import { encodeControl } from '../../../lib/cluster/replication/stream-protocol.ts';
@@ -26,7 +27,11 @@ describe('a hostile follower', () => {
   /** `GET /wal` as a node asks for it. */
   function follow(parameters: Readonly<Record<string, string>>): Promise<TransportResponse> {
     const query = new URLSearchParams({ after: '0', name: 'evil', advertise: EVIL_URL, ...parameters });
-    return primary.node.peers.serveLog({ method: 'GET', target: `/wal?${query.toString()}`, headers: {} });
+    return primary.node.peers.serveLog({
+      method: 'GET',
+      target: `/wal?${query.toString()}`,
+      headers: OWN_LEVEL_HEADERS,
+    });
   }
 
   it('cannot impersonate the primary or a connected replica', async () => {
