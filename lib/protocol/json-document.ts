@@ -1,7 +1,7 @@
 /** Parses and validates the JSON bodies that clients send. */
+import { isUtf8 } from 'node:buffer';
 import { ShiplogError } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
-import { decodeUtf8 } from '../base/utf8.ts';
 import { type Value, isBase64, valueInDocument } from './value.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
@@ -26,14 +26,7 @@ export interface DocumentShape {
  * @throws ShiplogError `bad-utf8`, `bad-json`.
  */
 export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShape): JsonObject {
-  const decoded = decodeUtf8(bytes);
-  if (!decoded.ok) {
-    throw new ShiplogError(
-      'bad-utf8',
-      `${what} is not valid UTF-8: byte 0x${bytes[decoded.index]!.toString(16).padStart(2, '0')} at ` +
-        `position ${decoded.index}`,
-    );
-  }
+  if (!isUtf8(bytes)) throw new ShiplogError('bad-utf8', `${what} is not valid UTF-8`);
   const fitting = bytes.length < SHAPE_CHECK_BYTES_MIN ? bytes : withinShape(bytes, shape);
   if (fitting === undefined) {
     throw (
@@ -44,7 +37,7 @@ export function parseJsonObject(bytes: Buffer, what: string, shape: DocumentShap
       )
     );
   }
-  const text = fitting === bytes ? decoded.text : fitting.toString();
+  const text = fitting.toString();
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);

@@ -1,8 +1,8 @@
+import { isUtf8 } from 'node:buffer';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { percentDecode } from './percent.ts';
-import { indexOfInvalidUtf8 } from '../../base/utf8.ts';
 
 /**
  * Percent-decodes a key strictly, exactly once. `a/b` and `a%2Fb` are the same key; `..`, `__proto__`, NUL
@@ -10,7 +10,7 @@ import { indexOfInvalidUtf8 } from '../../base/utf8.ts';
  * works.
  * @param raw the path after the route.
  * @returns `raw` itself if there is nothing to decode.
- * @throws ShiplogError `bad-key` with the fault and its position.
+ * @throws ShiplogError `bad-key` with the fault.
  */
 export function decodeKey(raw: ByteRange): ByteRange {
   const { bytes: encoded, start, end } = raw;
@@ -34,14 +34,7 @@ export function decodeKey(raw: ByteRange): ByteRange {
       `the key is ${bytes.length} bytes long, expected at most ${LIMITS.keyBytesMax}`,
     );
   }
-  const wrongIndex = indexOfInvalidUtf8(bytes);
-  if (wrongIndex !== undefined) {
-    const byte = bytes[wrongIndex]!.toString(16).padStart(2, '0');
-    throw new ShiplogError(
-      'bad-key',
-      `the key is not valid UTF-8: byte 0x${byte} at position ${wrongIndex} of the decoded key`,
-    );
-  }
+  if (!isUtf8(bytes)) throw new ShiplogError('bad-key', 'the percent-decoded key is not valid UTF-8');
   return { bytes, start: 0, end: bytes.length };
 }
 

@@ -12,7 +12,7 @@ import type { BodyBounds } from './body-bounds.ts';
 import { textInForm } from './form.ts';
 import { parseJsonString } from './json-string.ts';
 import { BINARY_TYPE, parseMediaType } from './media-type.ts';
-import { decodeUtf8, isText } from '../../base/utf8.ts';
+import { isText } from '../../base/utf8.ts';
 import { quoted } from './query.ts';
 
 /** A body of the kind `bytes` may hold anything. The other kinds claim to be text, and must be UTF-8. */
@@ -71,7 +71,7 @@ function bodyTooLarge(got: string): ShiplogError {
 
 /**
  * Returns the value to store, decoded from a text, JSON or form body.
- * @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what and where.
+ * @throws ShiplogError `bad-json`, `bad-form`, `bad-utf8` or `value-too-large`, saying what is wrong.
  */
 export function decodeValue(kind: TextKind, body: Buffer): string {
   const text = decodeText(kind === 'form' ? textInForm(body) : body);
@@ -104,12 +104,9 @@ export function valueBytesOf(kind: BodyKind, body: ByteRange): ValueRange {
 }
 
 function decodeText(bytes: Buffer): string {
-  const decoded = decodeUtf8(bytes);
-  if (decoded.ok) return decoded.text;
-  const byte = bytes[decoded.index]!.toString(16).padStart(2, '0');
+  if (isText(bytes, 0, bytes.length)) return bytes.toString();
   throw new ShiplogError(
     'bad-utf8',
-    `the body is not valid UTF-8: byte 0x${byte} at position ${decoded.index}; to store any bytes, ` +
-      `send Content-Type: ${BINARY_TYPE} (with curl: -T FILE)`,
+    `the body is not valid UTF-8; to store any bytes, send Content-Type: ${BINARY_TYPE} (with curl: -T FILE)`,
   );
 }

@@ -204,7 +204,7 @@ describe('the batch route', () => {
       400,
       'bad-utf8',
     );
-    expect(invalid['detail']).to.match(/byte 0xff at position 35/);
+    expect(invalid['detail']).to.match(/not valid UTF-8/);
     for (const headers of [
       { 'content-type': 'multipart/form-data' },
       { 'content-type': 'application/json; charset=latin1' },

@@ -75,9 +75,9 @@ describe('decodeKey', () => {
     expect(messageOf('%u0041')).to.match(/"%u0" at position 0/);
   });
 
-  it('says which byte is no UTF-8, and where', () => {
-    expect(messageOf('ab%FF')).to.match(/0xff at position 2/);
+  it('refuses bytes that are not UTF-8', () => {
     for (const invalid of [
+      '%FF',
       '%C0%80',
       '%C3',
       '%E2%82',
@@ -88,7 +88,7 @@ describe('decodeKey', () => {
       '%F0%8F%BF%BF',
       '%F5%80%80%80',
     ]) {
-      expect(messageOf(`ok${invalid}`), invalid).to.match(/at position 2/);
+      expect(messageOf(`ok${invalid}`), invalid).to.match(/not valid UTF-8/);
     }
   });
 

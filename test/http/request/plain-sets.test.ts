@@ -1,9 +1,9 @@
+import { isUtf8 } from 'node:buffer';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { decodeOperations } from '../../../lib/protocol/operation-codec.ts';
-import { decodeUtf8 } from '../../../lib/base/utf8.ts';
 import { plainSetsIn } from '../../../lib/http/request/plain-sets.ts';
 
 const text = fc.string({ unit: fc.constantFrom(...'ab "\\/\b\f\n\r\t{}[],:ž€'.split(''), '🐎') });
@@ -46,7 +46,7 @@ describe('plainSetsIn', () => {
           const found = scanned(bytes);
           if (found === undefined) return;
           takenCount += 1;
-          expect(decodeUtf8(bytes).ok).to.equal(true);
+          expect(isUtf8(bytes)).to.equal(true);
           expect(found).to.deep.equal(JSON.parse(bytes.toString()));
         },
       ),

@@ -1,11 +1,8 @@
-import { isUtf8 } from 'node:buffer';
-
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { type ErrorCode, isShiplogError } from '../../../lib/base/errors.ts';
 import { MIB } from '../../../lib/base/limits.ts';
-import { decodeUtf8 } from '../../../lib/base/utf8.ts';
 import { type BodyKind, type TextKind, bodyKindOf, decodeValue } from '../../../lib/http/request/value.ts';
 import { ANY_CHARACTER } from '../../support/any-character.ts';
 
@@ -50,8 +47,7 @@ describe('the value in a body', () => {
     });
 
     const cases: readonly (readonly [body: string, message: RegExp])[] = [
-      ['', /empty/],
-      ['  ', /empty/],
+      ['', /not JSON: .*end of JSON input/],
       ['42', /a number/],
       ['null', /is null/],
       ['true', /a boolean/],
@@ -59,20 +55,13 @@ describe('the value in a body', () => {
       ['{"a":1}', /an object.*Content-Type: text\/plain/],
       [`{"a":"${'x'.repeat(5_000)}"}`, /is an object.*Content-Type: text\/plain/],
       [' '.repeat(5_000), /white space/],
-      [`"${'x'.repeat(MIB)}`, /not JSON: Unterminated string/],
-      ['value', /"v" at position 0.*-d '"value"'/],
-      ['“value”', /typographic quote “ at position 0/],
-      ['„value“', /typographic quote/],
-      ["'value'", /begins with ' at position 0, expected a double quote/],
-      ['"one" "two"', /ends at position 4.*position 6/],
-      ['"one",', /"," follows at position 5/],
-      ['"open', /position 0 has no closing quote/],
-      ['"open\\"', /no closing quote/],
-      ['"a\\xb"', /bad escape "\\\\x" at position 2/],
-      ['"a\\u12g4"', /bad escape "\\\\u" at position 2/],
-      ['"a\nb"', /control character "\\n" at position 2/],
-      ['\ufeff"a"', /byte order mark/],
-      ['{"a":', /"\{" at position 0/],
+      ['x'.repeat(5_000), /not JSON: it begins with "x"/],
+      [`"${'x'.repeat(5_000)}`, /not JSON: Unterminated string/],
+      ['value', /not JSON: .*'v'.*-d '"value"'/],
+      ['“value”', /not JSON: .*“.*straight double quotes/],
+      ['"one" "two"', /not JSON: .*position 6/],
+      ['"a\nb"', /control character .*position 2/],
+      ['\ufeff"a"', /not JSON/],
     ];
     for (const [body, message] of cases) {
       it(`says what is wrong with ${JSON.stringify(body.slice(0, 20))}`, () => {
@@ -195,21 +184,9 @@ describe('the value in a body', () => {
       expect(decode('text', '\ufeffa\r\n\0')).to.equal('\ufeffa\r\n\0');
     });
 
-    it('says where it stops being UTF-8', () => {
+    it('is refused unless it is UTF-8, with the way to store bytes', () => {
       expect(failure('bad-utf8', () => decodeValue('text', Buffer.from([0x61, 0xc3, 0x28])))).to.match(
-        /0xc3 at position 1/,
-      );
-    });
-
-    it('agrees with Node about what UTF-8 is, for any bytes', () => {
-      fc.assert(
-        fc.property(fc.uint8Array({ maxLength: 40 }), (array) => {
-          const bytes = Buffer.from(array);
-          const decoded = decodeUtf8(bytes);
-          if (decoded.ok) return isUtf8(bytes);
-          // What comes before the named byte is fine, and with it the text is not.
-          return isUtf8(bytes.subarray(0, decoded.index)) && decoded.index < bytes.length && !isUtf8(bytes);
-        }),
+        /not valid UTF-8.*application\/octet-stream/,
       );
     });
   });

@@ -269,7 +269,7 @@ describe('the import route', () => {
       ['{"type":"other"}', 'bad-request', /type is "other"/],
       ['{"type":"header","format":1}', 'bad-request', /only as the first line/],
       ['{"type":"footer","count":1500}', 'bad-request', /not an export header/],
-      [Buffer.from('{"key":"a","value":"\xff"}', 'latin1'), 'bad-utf8', /byte 0xff at position 20/],
+      [Buffer.from('{"key":"a","value":"\xff"}', 'latin1'), 'bad-utf8', /not valid UTF-8/],
       ['['.repeat(MIB), 'bad-json', /not JSON/],
       [`{"key":"${'k'.repeat(1025)}","value":""}`, 'bad-key', /1025 bytes/],
       [`{"key":"k","value":"${'x'.repeat(16 * MIB + 1)}"}`, 'value-too-large', /16777217 bytes/],
