@@ -1,12 +1,11 @@
 /** Parses a moment in the past from the command line, as `--to`, `--until` and `--at` take it. */
 import { InvalidArgumentError } from 'commander';
-import { parseDuration } from '../../base/duration.ts';
+import { DURATION_UNITS } from '../../base/duration.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import { formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { CommandContext } from '../command-context.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { parseEnglishAgeMs } from './english-dates.ts';
 import { parseTime } from './time-argument.ts';
 
 /** A relative time stays relative, so that a command can count it on the clock that stamped the log. */
@@ -21,12 +20,19 @@ export const MOMENT_HELP = `A moment is one of:
   @1799141400            in seconds since 1970
   1.c04d-42              a log position, as printed by a write or by \`shiplog history\``;
 
-const UNIT_WORDS = [
-  [/(?<=[\d ])(?:secs?|seconds?)$/, 's'],
-  [/(?<=[\d ])(?:mins|minutes?)$/, 'min'],
-  [/(?<=[\d ])hours?$/, 'h'],
-  [/(?<=[\d ])days?$/, 'd'],
-] as const;
+const NUMBER_WORDS = 'one two three four five six seven eight nine ten eleven twelve'.split(' ');
+const COUNTS = new Map([
+  ['half an', 0.5],
+  ['an', 1],
+  ['a', 1],
+  ...NUMBER_WORDS.map((word, index) => [word, index + 1] as const),
+]);
+const UNITS_MS = new Map([...DURATION_UNITS, ['w', 7 * 86_400_000]]);
+const UNIT = 'ms|w|weeks?|d|days?|h|hrs?|hours?|m|mins?|minutes?|s|secs?|seconds?';
+const AMOUNT = new RegExp(
+  String.raw`(?:(\d+(?:\.\d+)?) ?|(${[...COUNTS.keys()].join('|')}) )(${UNIT})(?:$|,? (?:and )?|(?=\d))`,
+  'gy',
+);
 
 /** Returns a Commander parser for an option that takes a moment. */
 export function momentParser(clock: Clock): (text: string) => MomentArgument {
@@ -78,11 +84,23 @@ export function momentParameter(argument: MomentArgument): string {
 function agoMsOf(text: string): number | undefined {
   if (/^now$/i.test(text)) return 0;
   const duration = /^(.+) ago$/i.exec(text)?.[1];
-  return duration === undefined ? undefined : (durationMsOf(duration) ?? parseEnglishAgeMs(text));
+  return duration === undefined ? undefined : durationMsOf(duration);
 }
 
+/**
+ * Adds up amounts such as "1h 30min", whose units have to get smaller. Returns undefined for any other text.
+ * chrono-node would misread some: it takes "1w, 30h ago" for a week ago, and "1,5 hours ago" for five hours.
+ */
 function durationMsOf(text: string): number | undefined {
-  const withShortUnit = UNIT_WORDS.reduce((rest, [word, unit]) => rest.replace(word, unit), text);
-  const durationMs = parseDuration(withShortUnit);
-  return typeof durationMs === 'number' ? Math.round(durationMs) : undefined;
+  let totalMs = 0;
+  let readLength = 0;
+  let lastUnitMs = Infinity;
+  for (const [amount, digits, word, unit] of text.toLowerCase().matchAll(AMOUNT)) {
+    const unitMs = UNITS_MS.get(unit!) ?? UNITS_MS.get(unit![0]!)!;
+    if (unitMs >= lastUnitMs) return undefined;
+    totalMs += unitMs * (word === undefined ? Number(digits) : COUNTS.get(word)!);
+    readLength += amount.length;
+    lastUnitMs = unitMs;
+  }
+  return text !== '' && readLength === text.length ? Math.round(totalMs) : undefined;
 }

@@ -1,30 +1,37 @@
 /**
  * Parses a time as programs print it and people say it. The time of day and its zone are read here, because
- * they have to be exact to the millisecond. All the rest of the text has to name the day.
+ * chrono-node misreads them: it takes .25 s for 25 ms, and loses the offsets of git, Go and PostgreSQL. All the
+ * rest of the text has to name the day.
  *
  *   Tue Jan 5 09:30:15 CET 2027     day "Tue Jan 5 2027", time of day "09:30:15", zone "CET"
  */
 import { InvalidArgumentError } from 'commander';
 import { dayOf, parseEnglishDay } from './english-dates.ts';
-import { fromLocalTime, localOffsetMs, splitZone } from './time-zone.ts';
+import { fromLocalTime, localOffsetMs } from './time-zone.ts';
 
 const EXPECTED =
   'Expected "5min ago", 09:30, "yesterday 14:00", 2027-01-05T09:30:00Z or a position like 1.c04d-42.';
 
 const ISO_DAY = /^\d{4}-\d\d-\d\d$/;
 const UNIX_TIME = /^@\d{1,10}(?:\.\d+)?$/;
-const UTC_BEFORE_TIME = / (?:UTC|GMT)( \d\d?:\d\d.*)$/;
+const DAY_AND_MONTH_IN_DIGITS = /(?:^| )\d\d?[./-]\d/;
+/** Go prints the zone a second time, as in "+0800 CST" and "+0300 +03". */
+const GO_ZONE_NAME = /(?<=^\d{4}-\d\d-\d\d [\d:.]+ ([+-]\d\d)(\d\d)) (?:[A-Z]{3,5}|ChST|\1\2?)$/;
 const TIME_OF_DAY = new RegExp(
   [
     // A web server's log has a colon between the year and the hour.
-    /(?:^|,? |(?<=\d)T|(?<=\/\d{4}):)(?:at )?/,
-    /(?<hour>\d\d?)(?=:\d\d| ?[ap]\.?m\b)/,
-    /(?::(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?)?(?![\d:])/,
-    /(?: ?(?<half>[ap])\.?m\b\.?)?/,
+    /(?:^|,? |(?<=\d)[Tt]|(?<=\/\d{4}):)(?:[Aa]t )?/,
+    /(?<hour>\d\d?)(?=:\d\d| ?[AaPp]\.?[Mm]\b)/,
+    /(?::(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?)?/,
+    /(?: ?(?<half>[AaPp])\.?[Mm]\.?)?/,
+    // git has the year between the time and the offset.
+    /(?<year> \d{4})?/,
+    // "UTC+1" is refused, because POSIX gives its sign the opposite meaning.
+    /(?:(?: ?| UTC| GMT)(?<offset>[+-]\d\d(?::?\d\d)?)| ?(?<utc>[Zz]|UTC|utc|GMT|gmt)| (?<name>[A-Z]{2,5}))?/,
+    /(?= |$)/,
   ]
     .map(({ source }) => source)
     .join(''),
-  'i',
 );
 
 /**
@@ -33,11 +40,12 @@ const TIME_OF_DAY = new RegExp(
  */
 export function parseTime(typed: string, nowMs: number): number {
   if (UNIX_TIME.test(typed)) return Math.floor(Number(`${typed.slice(1)}e3`));
-  const text = typed.replace(/\bnoon\b/i, '12:00').replace(UTC_BEFORE_TIME, '$1 (UTC)');
+  const text = typed.replace(/\bnoon\b/i, '12:00').replace(GO_ZONE_NAME, '');
   const time = TIME_OF_DAY.exec(text);
   if (time === null) throw new InvalidArgumentError(adviceWithoutTime(text));
-  const { offsetMs, name, rest } = splitZone(text.slice(time.index + time[0].length));
-  const dayText = `${text.slice(0, time.index)}${rest}`.trim();
+  const { year = '', utc, offset = utc && '+00', name } = time.groups!;
+  const offsetMs = offset === undefined ? undefined : offsetMsOf(offset);
+  const dayText = text.replace(TIME_OF_DAY, year).trim();
   // "9:30-10" and "yesterday 9:30-10:30" are spans of time, and have no offset.
   const mayHaveOffset = dayText === '' ? /\d\d:?\d\d$/.test(text) : /\d{4}/.test(dayText);
   if ((offsetMs ?? 0) < 0 && !mayHaveOffset) {
@@ -62,8 +70,19 @@ function adviceWithoutTime(text: string): string {
   return `For a Unix time, write @${unix[1]}${unix[2] === undefined ? '' : `.${unix[2]}`}`;
 }
 
+function offsetMsOf(offset: string): number {
+  const offsetMs = -Date.parse(`1970-01-01T00:00${offset.padEnd('+0000'.length, '0')}`);
+  if (Number.isNaN(offsetMs)) throw new InvalidArgumentError('Expected an offset like +01:00.');
+  return offsetMs;
+}
+
 function parseDay(text: string, today: string): string {
   if (text === '') return today;
+  if (DAY_AND_MONTH_IN_DIGITS.test(text)) {
+    throw new InvalidArgumentError(
+      'The order of day and month differs by country: write the date like 2027-01-05.',
+    );
+  }
   const withDashes = text.replaceAll(/[./]/g, '-');
   const day = ISO_DAY.test(withDashes) ? withDashes : parseEnglishDay(text, today);
   if (day !== undefined) return day;
