@@ -8,16 +8,17 @@ const NAME = /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*/y;
 /**
  * The ways to read a value. The first one counts after which the line holds no more than a comment. Their
  * order lets `\"` be a quotation mark in `"a \"b\""`, and the end of the value in `"C:\dir\"`.
+ * No form repeats a group for each escape, because millions of those overflow the stack.
  */
 const VALUE_FORMS = [
   // A value without quotation marks ends at a comment.
   /(?!["'`])[^#\n]*/y,
   // A quoted value on one line may have escapes.
-  /"[^"\\\n]*(?:\\.[^"\\\n]*)*"|'[^'\\\n]*(?:\\.[^'\\\n]*)*'/y,
+  /(["'])[^\n]*?(?<!\\)(?:\\\\)*\1/y,
   // Node.js ends a value at the next quotation mark, on whichever line.
   /"[^"]*"|'[^']*'|`[^`]*`/y,
   // A quoted value of several lines may have escapes, too.
-  /"[^"\\]*(?:\\.[^"\\]*)*"|'[^'\\]*(?:\\.[^'\\]*)*'/sy,
+  /(["']).*?(?<!\\)(?:\\\\)*\1/sy,
 ];
 
 const QUOTED = /^["'`]/;

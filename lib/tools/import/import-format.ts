@@ -1,7 +1,4 @@
-/**
- * Detects the format of an import file from its first bytes. For an unsupported format, the result suggests a
- * command that converts the file.
- */
+/** Tells the supported formats apart by their first bytes, because a pipe has no file name. */
 import { KIB } from '../../base/limits.ts';
 
 export type ImportFormat =
@@ -35,35 +32,9 @@ const LINES: ImportFormat = { kind: 'lines' };
 const DOCUMENTS: ImportFormat = { kind: 'documents' };
 const OBJECT: ImportFormat = { kind: 'object' };
 
-const FROM_RUNNING_REDIS = 'load it into a Redis, then use: shiplog import redis://HOST:PORT';
-const UTF16_HINT =
-  'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
-
-/** The first bytes of unsupported formats, as Latin-1, each with advice for the user. */
-const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
-  ['\x1f\x8b', 'this is compressed with gzip: zcat FILE | shiplog import'],
-  ['\x28\xb5\x2f\xfd', 'this is compressed with Zstandard: zstdcat FILE | shiplog import'],
-  ['\xfd7zXZ\0', 'this is compressed with xz: xzcat FILE | shiplog import'],
-  ['BZh91AY&SY', 'this is compressed with bzip2: bzcat FILE | shiplog import'],
-  [
-    'PK\x03\x04',
-    'this is a ZIP archive or a spreadsheet: unpack it, ' +
-      'or save the sheet as CSV with the columns key and value',
-  ],
-  [
-    'SQLite format 3\0',
-    'this is a SQLite file. If it is a backup of Shiplog, make a new cluster of it: ' +
-      'shiplog snapshot restore FILE DATA-DIRECTORY',
-  ],
-  ['REDIS00', `this is a Redis dump, which Shiplog can't read: ${FROM_RUNNING_REDIS}`],
-  ['\xff\xfe', UTF16_HINT],
-  ['\xfe\xff', UTF16_HINT],
-];
-
-const VALUES_AS_TEXT = 'value: (.value | if type == "string" then . else tojson end)';
 export const OBJECT_OF_OTHERS_HINT =
   `to store other values as JSON, use: jq -c 'to_entries[] | {key, ` +
-  `${VALUES_AS_TEXT}}' FILE | shiplog import`;
+  `value: (.value | if type == "string" then . else tojson end)}' FILE | shiplog import`;
 const ETCD: ForeignFormat = {
   kind: 'foreign',
   hint: 'this is an export of etcd, with keys and values in base64: add --format etcd',
@@ -74,19 +45,22 @@ const CONSUL: ForeignFormat = {
 };
 const REDIS_LINES: ForeignFormat = {
   kind: 'foreign',
-  hint: `this is an export of redis-dump, which Shiplog can't read: ${FROM_RUNNING_REDIS}`,
+  hint:
+    "this is an export of redis-dump, which Shiplog can't read: " +
+    'load it into a Redis, then use: shiplog import redis://HOST:PORT',
 };
-const DOTENV: ImportFormat = { kind: 'foreign', hint: 'this looks like a dotenv file: add --format dotenv' };
-const YAML: ImportFormat = {
+const BINARY: ForeignFormat = {
   kind: 'foreign',
   hint:
-    `this looks like YAML: yq -o json FILE | jq -c 'to_entries[] | {key, ` +
-    `${VALUES_AS_TEXT}}' | shiplog import (Debian's yq has no "-o json": leave that out, ` +
-    `and write \`yq .\`)`,
+    'the input is not UTF-8 text. Save a spreadsheet as CSV, and UTF-16 text as UTF-8. Unpack a compressed ' +
+    'file: zcat FILE | shiplog import. Restore a backup with `shiplog snapshot restore`. Load a Redis dump ' +
+    'into a Redis, and import its URL',
 };
-const TABLE_WITHOUT_HEADER: ImportFormat = {
+const OTHER_TEXT: ForeignFormat = {
   kind: 'foreign',
-  hint: 'this looks like a table: its first line has to name the columns key and value, and no others',
+  hint:
+    'the input begins neither with JSON nor with the header of a table, which names the columns key and ' +
+    'value; for a dotenv file, add --format dotenv',
 };
 
 /**
@@ -95,21 +69,11 @@ const TABLE_WITHOUT_HEADER: ImportFormat = {
  */
 export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | undefined {
   const isAll = isWhole || head.length >= HEAD_BYTES_MAX;
-  const beginning = head.toString('latin1', 0, 16);
-  for (const [signature, hint] of SIGNATURES) {
-    if (beginning.startsWith(signature)) return { kind: 'foreign', hint };
-    if (!isAll && signature.startsWith(beginning)) return undefined;
-  }
-  // In UTF-16 without a byte order mark, one of the two bytes of an ASCII character is zero.
-  if (/^(?:\0[^\0]|[^\0]\0)/.test(beginning)) {
-    return {
-      kind: 'foreign',
-      hint: UTF16_HINT.replace('-f UTF-16', beginning.startsWith('\0') ? '-f UTF-16BE' : '-f UTF-16LE'),
-    };
-  }
   // `trimStart` also removes a byte order mark.
   const text = head.toString('utf8').trimStart();
   if (text === '') return isAll ? LINES : undefined;
+  // UTF-16 without a byte order mark would pass for JSON.
+  if (text[1] === '\0') return BINARY;
   if (text.startsWith('[')) return DOCUMENTS;
   return text.startsWith('{') ? formatOfObjects(text, isAll) : formatOfText(text, isAll);
 }
@@ -122,6 +86,7 @@ export function foreignFormatOf(record: object): ForeignFormat | undefined {
   return undefined;
 }
 
+/** Tells records from a map of keys, and JSON lines, which need no conversion, from records over several lines. */
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
   if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
   // If the first two lines both begin with `{`, assume that the file has one JSON object per line. A
@@ -159,6 +124,7 @@ function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
   const headerLine = /^sep=.$/.test(lines[0]!) ? 2 : 1;
   if (lines.length <= headerLine && !isAll) return undefined;
   const header = lines[headerLine - 1] ?? '';
+  // The `delimiter_auto` of csv-parse fails on quoted cells and on non-ASCII text, and may choose / or a space.
   const delimiter = [',', ';', '\t', '|'].find((each) => {
     const names = header.split(each).map(columnName);
     return names.includes('key') && names.includes('value');
@@ -171,10 +137,10 @@ function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
       isSpaced: header.split(delimiter).some((cell) => cell !== cell.trim()),
     };
   }
-  const line = /^(?!#|\s*$).*/m.exec(text)?.[0] ?? '';
-  if (/^\s*(?:export\s+)?[A-Za-z_][\w.-]*\s*=/.test(line)) return DOTENV;
-  if (/^(?:---|%YAML|- |[^\s,;"]+:(?:\s|$))/.test(line)) return YAML;
-  return /[,;\t]/.test(line) ? TABLE_WITHOUT_HEADER : LINES;
+  if (text.includes('\0')) return BINARY;
+  // JSON lines may follow other output of their program. The node names that line, and `--skip` gets past it.
+  if (lines.some((line) => line.startsWith('{"'))) return LINES;
+  return isAll ? OTHER_TEXT : undefined;
 }
 
 export function columnName(cell: string): string {

@@ -1,4 +1,7 @@
-/** Splits streamed JSON into pieces that are small enough to parse one by one. */
+/**
+ * Splits streamed JSON into pieces that are small enough for `JSON.parse`.
+ * The package `@streamparser/json` would change values: it drops a U+FEFF that begins a string or follows an escape.
+ */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 

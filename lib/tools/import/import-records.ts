@@ -12,7 +12,6 @@ import {
 } from './import-foreign.ts';
 import { type ImportFormat, OBJECT_OF_OTHERS_HINT, foreignFormatOf } from './import-format.ts';
 import { jsonPieces } from './import-json.ts';
-import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
 import type { KeyValue } from './key-value.ts';
 
@@ -70,7 +69,7 @@ function recordsOf(
     case 'object':
       return converted(jsonPieces(text, 'members'), memberOf);
     case 'table':
-      return tableRows(withCsvQuoting(text, format, context), format);
+      return tableRows(text, format, context);
     case 'consul':
       return converted(jsonPieces(text, 'documents'), foreignConverter(consulEntryOf, context));
     case 'etcd':

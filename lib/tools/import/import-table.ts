@@ -1,16 +1,18 @@
 import { finished } from 'node:stream';
-import { CsvError, parse } from 'csv-parse';
+import { CsvError, type Options, type Parser, parse } from 'csv-parse';
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
+import type { ReadContext } from './import-choices.ts';
 import { type TableFormat, columnName } from './import-format.ts';
+import { type Section, checkKeptQuotes, sectionsOf } from './import-quotes.ts';
 import type { KeyValue } from './key-value.ts';
 
 /** The accepted line endings. A file may mix them if several programs have written to it. */
 const LINE_ENDS = ['\r\n', '\n', '\r'];
 /** The size limit of a row's cells. It leaves room, so that the node explains a key or value that is slightly too long. */
-export const ROW_BYTES_MAX = LIMITS.valueBytesMax + 64 * KIB;
+const ROW_BYTES_MAX = LIMITS.valueBytesMax + 64 * KIB;
 /** A spreadsheet may pad its rows to this many columns. */
-export const CELLS_MAX = 16_384;
+const CELLS_MAX = 16_384;
 /** An error message shows at most this much of a cell. */
 const SHOWN_LENGTH_MAX = 300;
 
@@ -21,57 +23,63 @@ const SHOWN_LENGTH_MAX = 300;
 export async function* tableRows(
   text: AsyncIterable<string>,
   { delimiter, headerLine, isSpaced }: TableFormat,
+  { choices, notices }: ReadContext,
 ): AsyncGenerator<readonly KeyValue[], void> {
-  let columns: Columns | undefined;
-  let rows: KeyValue[] = [];
-  // The CSV parser calls this for each row. Reading the rows from the parser's stream instead would lose
-  // valid rows, because the stream drops its buffer when a later row fails to parse.
-  const takeRow = (cells: readonly string[], { lines }: { readonly lines: number }): null => {
-    if (columns === undefined) columns = columnsOf(cells);
-    else if (cells.some((cell) => cell.trim() !== '')) rows.push(rowOf(cells, columns, lines));
-    return null;
-  };
-  const parser = parse({
+  const syntax = {
     delimiter,
     record_delimiter: LINE_ENDS,
-    from_line: headerLine,
-    trim: isSpaced,
     skip_empty_lines: true,
     relax_column_count: true,
     max_record_size: ROW_BYTES_MAX,
     // Empty cells don't count as bytes. With this, the rest of a longer row is one cell, which does.
     ignore_last_delimiters: CELLS_MAX + 1,
-    on_record: takeRow,
-  });
-  // Ignore the error event: the callbacks of `write` and `finished` receive the same error.
-  parser.on('error', () => {});
-  const takeRows = (): readonly KeyValue[] => {
-    const taken = rows;
-    rows = [];
-    return taken;
-  };
-  for await (const chunk of text) {
-    const failure = await new Promise<Error | null | undefined>((resolve) => parser.write(chunk, resolve));
-    yield takeRows();
-    if (failure) throw tableError(failure);
+  } satisfies Options;
+  let columns: Columns | undefined;
+  const rows: KeyValue[] = [];
+  // Each section has its own parser, which counts lines from 1.
+  let linesBefore = 0;
+  for await (const section of sectionsOf(text, syntax, choices.quotes)) {
+    // The parser calls this for each row. Reading the rows from the parser's stream instead would lose
+    // valid rows, because the stream drops its buffer when a later row fails to parse.
+    const takeRow = (cells: readonly string[], { lines }: { readonly lines: number }): null => {
+      const line = linesBefore + lines;
+      if (section.dialect === 'unsure') checkKeptQuotes(cells, line, notices);
+      if (columns === undefined) columns = columnsOf(cells);
+      else if (cells.some((cell) => cell.trim() !== '')) rows.push(rowOf(cells, columns, line));
+      return null;
+    };
+    const parser = parse({
+      ...syntax,
+      quote: section.dialect === 'csv',
+      from_line: Math.max(1, headerLine - linesBefore),
+      trim: isSpaced,
+      on_record: takeRow,
+    });
+    for await (const failure of feed(parser, section.text)) {
+      yield rows.splice(0);
+      if (failure) throw tableError(failure, linesBefore);
+    }
+    linesBefore += parser.info.lines - 1;
   }
-  const failure = await new Promise<Error | null | undefined>((resolve) =>
-    finished(parser.end(), { readable: false }, resolve),
-  );
-  yield takeRows();
-  if (failure) throw tableError(failure);
 }
 
-function tableError(error: Error): Error {
+type Outcome = Error | null | undefined;
+
+/** Writes the text to the parser, and yields the outcome of each chunk and of the end. */
+async function* feed(parser: Parser, text: Section['text']): AsyncGenerator<Outcome, void> {
+  // Ignore the error event: the callbacks of `write` and `finished` receive the same error.
+  parser.on('error', () => {});
+  for await (const chunk of text) yield new Promise<Outcome>((resolve) => parser.write(chunk, resolve));
+  yield new Promise<Outcome>((resolve) => finished(parser.end(), { readable: false }, resolve));
+}
+
+function tableError(error: Error, linesBefore: number): Error {
   if (!(error instanceof CsvError)) return error;
   const hint = error.code.includes('QUOTE') ? '; if quotation marks are text here, add --quotes literal' : '';
-  return new ShiplogError(
-    'bad-request',
-    `the table can't be read: ${error.message.slice(0, SHOWN_LENGTH_MAX)}${hint}`,
-    {
-      cause: error,
-    },
-  );
+  const cause = error.message
+    .slice(0, SHOWN_LENGTH_MAX)
+    .replace(/(?<=at line )\d+/, (line) => String(linesBefore + Number(line)));
+  return new ShiplogError('bad-request', `the table can't be read: ${cause}${hint}`, { cause: error });
 }
 
 interface Columns {

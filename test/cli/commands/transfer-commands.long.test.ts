@@ -166,8 +166,8 @@ describe('shiplog export and import', () => {
       }
     });
 
-    it('ask for a different first line if the format is not recognized', async () => {
-      const { stderr } = await shiplog(['import', '--url', target.url], { stdin: 'oops\n' });
+    it('ask for a different first line if other text comes before the records', async () => {
+      const { stderr } = await shiplog(['import', '--url', target.url], { stdin: 'oops\n{"del":"one"}\n' });
       expect(stderr).to.include(
         `\nshiplog: no line is in the cluster\nshiplog: correct line 1, then go on with: ` +
           `shiplog import - --url ${target.url}\n`,
@@ -234,8 +234,8 @@ describe('shiplog export and import', () => {
       const before = (await target.status()).positions.visible;
       const { code, stderr } = await shiplog(['import', '--url', target.url], { stdin: 'color,blue\n' });
       expect(stderr).to.equal(
-        'shiplog: this looks like a table: its first line has to name the columns key and value, ' +
-          'and no others\n',
+        'shiplog: the input begins neither with JSON nor with the header of a table, which names the ' +
+          'columns key and value; for a dotenv file, add --format dotenv\n',
       );
       expect(code).to.equal(1);
       expect((await target.status()).positions.visible).to.equal(before);

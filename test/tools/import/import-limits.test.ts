@@ -34,8 +34,8 @@ describe('the limits of an import', () => {
     'text between tabs (slow)': [
       'key\tvalue\r\na\t1\r\n\r\n\r\nb\t',
       'x',
-      40 * MIB,
-      /^line 5 of the table has more than/,
+      20 * MIB,
+      /Max Record Size.* at line 5$/,
     ],
   };
   for (const [title, [start, repeated, bytes, error, format]] of Object.entries(endless)) {
@@ -52,7 +52,7 @@ describe('the limits of an import', () => {
 
   it('stop at a row with too many cells and quotation marks between tabs', async () => {
     const { failure } = await read([Buffer.from(`key\tvalue\na\t1\nb${'\t3"'.repeat(20_000)}\n`)]);
-    expect(failure).to.equal('line 3 of the table has more than 16384 cells');
+    expect(failure).to.include('line 3 of the table has too many cells');
   });
 
   it('show only the start of a huge cell', async () => {
@@ -72,6 +72,18 @@ describe('the limits of an import', () => {
     const value = 'x'.repeat(LIMITS.valueBytesMax);
     const { text } = await read([Buffer.from('key\tvalue\n'), Buffer.from(`a\t${value}\n`)]);
     expect(JSON.parse(text).value).to.have.length(value.length);
+  });
+
+  it('allow millions of quotation marks in one value (slow)', async () => {
+    const value = '"'.repeat(6_000_000);
+    for (const [content, format] of [
+      [`key\tvalue\na\t"${value}${value}"\n`, undefined],
+      [`a="${value.replaceAll('"', '\\"')}"\n`, 'dotenv'],
+    ] as const) {
+      const { text, failure } = await read([Buffer.from(content)], format);
+      expect(failure).to.equal(undefined);
+      expect(JSON.parse(text).value === value).to.equal(true);
+    }
   });
 
   it('keep the command from parsing a deep JSON line on its way to the node', async () => {

@@ -144,6 +144,7 @@ describe('ImportSource', () => {
     ['an export', `{"type":"header","format":1}\n${LINES}`],
     ['lines behind an empty one and a byte order mark', `\ufeff\n${LINES}`],
     ['a first line that is wrong', `{"key":"a","value":"1"\n${LINES}`],
+    ['lines behind other output, for --skip', `> export\n${LINES}`],
     ['lines with other fields', '{"set":"a","to":"1"}\n{"set":"b","to":"2"}\n'],
     ['a record with a field too many, which might be an object of keys', '{"key":"a","value":"1","ttl":"5"}'],
     ['a long line', `{"key":"a","value":"${'x'.repeat(100_000)}"}\n`],
@@ -239,24 +240,11 @@ describe('ImportSource', () => {
     message: RegExp,
     format?: NamedFormat,
   ])[] = [
-    ['gzip', gzipSync(LINES), new RegExp(`gzip: zcat ${file} \\| shiplog import$`)],
-    [
-      'UTF-16',
-      Buffer.from(`\ufeff${LINES}`, 'utf16le'),
-      new RegExp(`UTF-16 .* iconv -f UTF-16 -t UTF-8 ${file} \\| shiplog import$`),
-    ],
-    ['UTF-16 without a mark', Buffer.from(LINES, 'utf16le'), /iconv -f UTF-16LE/],
-    ['a spreadsheet', Buffer.from('PK\x03\x04 and so on'), /save the sheet as CSV/],
-    [
-      'a SQLite file',
-      Buffer.from('SQLite format 3\0 and so on'),
-      new RegExp(`shiplog snapshot restore ${file} DATA-DIRECTORY$`),
-    ],
-    [
-      'a Redis dump',
-      Buffer.from('REDIS0011\xfa\tredis-ver', 'latin1'),
-      /a Redis dump, which Shiplog can't read: .* shiplog import redis:/,
-    ],
+    ['gzip', gzipSync(LINES), new RegExp(`not UTF-8 text.* zcat ${file} \\| shiplog import`)],
+    ['UTF-16', Buffer.from(`\ufeff${LINES}`, 'utf16le'), /UTF-16 text as UTF-8/],
+    ['UTF-16 without a mark', Buffer.from(LINES, 'utf16le'), /UTF-16 text as UTF-8/],
+    ['a spreadsheet', 'PK\x03\x04\x14\0 and so on', /Save a spreadsheet as CSV/],
+    ['a SQLite file', `SQLite format 3\0\n${LINES}`, /shiplog snapshot restore/],
     [
       'lines of redis-dump',
       '{"db":0,"key":"a","ttl":-1,"type":"string","value":"1","size":1}\n',
@@ -278,8 +266,8 @@ describe('ImportSource', () => {
       /add --format etcd$/,
     ],
     ['dotenv', '# of the service\nDB_HOST=db1\n', /add --format dotenv$/],
-    ['YAML', 'db:\n  host: db1\n', new RegExp(`looks like YAML: yq -o json ${file}`)],
-    ['a table without a header', 'a,1\nb,2\n', /first line has to name the columns key and value/],
+    ['YAML', 'db:\n  host: db1\n', /begins neither with JSON nor with the header/],
+    ['a table without a header', 'a,1\nb,2\n', /header of a table, which names the columns key and value/],
     ['a table with other columns', 'id,key,value\n1,a,1\n', /the column "id", expected key and value/],
     ['a row with too many cells', 'key,value\na,one, two\n', /line 2 of the table has too many cells/],
     ['a row with too few cells', 'key,value\n\na\n', /line 3 of the table has too few cells/],
@@ -474,6 +462,23 @@ describe('ImportSource, with data that it could change', () => {
       expect(await valuesOf(table(['"a, b"', '"3.5"" disk"']))).to.deep.equal(['a, b', '3.5" disk']);
       expect(await valuesOf(table(['"two\nlines"']))).to.deep.equal(['two\nlines']);
       expect(await valuesOf('"key"\t"value"\n"k"\t"dark"\n')).to.deep.equal(['dark']);
+    });
+
+    it('keeps the quotation marks around a cell that is longer than the sample', async () => {
+      const value = `"${'x'.repeat(100_000)}"`;
+      expect(await valuesOf(table([value]))).to.deep.equal([value]);
+    });
+
+    it('recognizes a spreadsheet whose first quotation mark comes late, and counts the lines before it', async () => {
+      const plain = Array.from({ length: 100 }, () => 'x'.repeat(1_000));
+      const { records, failure } = await convert(table([...plain, '"3"" disk"', '"half" a cell']));
+      expect(records.at(-1)).to.deep.equal(['k', '3" disk']);
+      expect(failure).to.match(/Invalid Closing Quote: .* at line 103 /);
+    });
+
+    it('takes no row that the end of the sample cuts for a line of a quoted cell', async () => {
+      const content = `key\tvalue\na\t"open\nb\t1\n${'c'.repeat(100_000)}\t27"\n`;
+      expect((await convert(content)).failure).to.match(/in line 2 of the table can be read in two ways/);
     });
 
     it('stops where two rows could be one cell', async () => {
