@@ -94,7 +94,7 @@ export class GatewayServer {
       throw new ShiplogError(
         'bad-flag',
         `FLUSHALL on a gateway with the default prefix would delete the keys under --prefix ${options.prefix}: ` +
-          `choose a prefix outside ${GATEWAY_DEFAULTS.prefix}, and copy any keys there as docs/redis/gateway.md describes`,
+          `choose a prefix outside ${GATEWAY_DEFAULTS.prefix}, and copy the site's keys to that gateway with shiplog export`,
       );
     }
     const server = new GatewayServer(context, gatewayOptions);
