@@ -4,7 +4,7 @@
  */
 import { ShiplogError } from '../../../base/errors.ts';
 import { oldReleaseMessage } from '../../../protocol/old-release.ts';
-import type { NodeState, RouteState } from '../../client/route-probe.ts';
+import type { NodeState, RouteState } from '../../client/gateway-client.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 
 /** The probe is repeated after this time unless each URL was open. */
