@@ -1,7 +1,7 @@
 import { ShiplogError } from '../../lib/base/errors.ts';
 import type { Machine, MemoryCluster } from './memory-cluster.ts';
 
-/** Makes a running node refuse these paths, as an older release does, until it restarts. */
+/** Makes a running node refuse these paths until it restarts. */
 export function withoutRoutes(cluster: MemoryCluster, machine: Machine, ...paths: readonly string[]): void {
   const handler = cluster.handlerOf(machine.node);
   cluster.network.unlisten(machine.url);

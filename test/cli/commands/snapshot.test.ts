@@ -165,24 +165,24 @@ describe('shiplog snapshot save', () => {
       await utimes(join(directory, name), touched, touched);
     };
     const kept = [
-      `backup.sqlite.${process.pid}.part`,
+      `backup.sqlite.shiplog-${process.pid}.part`,
       `other.sqlite.${gone}.part`,
       `backup.sqlite.old.${gone}.part`,
       'backup.sqlite.part',
       `running.sqlite.shiplog-${process.pid}.part`,
     ];
-    for (const name of [`backup.sqlite.${gone}.part`, ...kept]) await part(name, 3_600_000);
+    for (const name of kept) await part(name, 3_600_000);
     await part(`monday.sqlite.shiplog-${gone}.part`, 86_400_000);
     await part(`backup.sqlite.shiplog-${gone}.part`, 120_000);
     await part(`waiting.sqlite.shiplog-${gone}.part`, 120_000);
     // Who is not alive here may be on another machine, with the same disk.
-    await part(`backup.sqlite.${2 ** 30}.part`, 0);
+    await part(`backup.sqlite.shiplog-${2 ** 30}.part`, 0);
     const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
     const { code, stderr } = await shiplog(['snapshot', 'save', url, file]);
     expect(code, stderr).to.equal(0);
     expect(await readdir(directory)).to.have.members([
       'backup.sqlite',
-      `backup.sqlite.${2 ** 30}.part`,
+      `backup.sqlite.shiplog-${2 ** 30}.part`,
       `waiting.sqlite.shiplog-${gone}.part`,
       ...kept,
     ]);

@@ -1,7 +1,9 @@
 import { execFile } from 'node:child_process';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
+import { shiplog } from '../../cli/shiplog-process.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { checkOut, isInHistory, releases } from '../../support/previous-version.ts';
 import { LAUNCHER, PROMOTE } from '../../support/program.ts';
@@ -93,6 +95,22 @@ describe(`a cluster of ${release.version} and this version`, function () {
     await late.restart();
     await fresh.restart();
     await expectTogether(old, [fresh, late], 'exchanged');
+  });
+
+  it('finishes an earlier upgrade on a replica that still waits for that', async () => {
+    const fixture = join(import.meta.dirname, '../../fixtures/v0.20/stopped');
+    cpSync(fixture, join(cluster.directory, 'unfinished'), { recursive: true });
+    const primary = await cluster.start('unfinished', {}, previous);
+    const replica = await cluster.start('waiting', { follow: primary.url }, previous);
+    await replica.caughtUpWith(primary);
+    await primary.stop();
+    primary.program = LAUNCHER;
+    await primary.restart();
+    await expectTogether(primary, [replica], 'unfinished');
+    const { code, stdout, stderr } = await shiplog(['upgrade', 'finish', '--json', '--url', primary.url]);
+    expect(code, stderr).to.equal(0);
+    expect(stdout).to.include('expiryBuckets');
+    await eventually(async () => (await replica.status()).formats!.waiting.length === 0);
   });
 
   it('upgrades a pair with an arbiter node by node, and can fail over at each step', async () => {
