@@ -11,6 +11,7 @@
 import { EpochHistory, type EpochRef, type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError, isFailedAssertion, isShiplogError, messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
+import { backoffMs } from '../../env/time/backoff.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/stated-level.ts';
@@ -55,9 +56,8 @@ export interface OwnData {
   readonly isKept: boolean;
 }
 
-const RETRY_MS = 1_000;
-/** Each snapshot that was downloaded in vain doubles the pause, up to this. */
-const RETRY_MS_MAX = 5 * 60_000;
+/** Each snapshot that was downloaded in vain doubles the pause. */
+const BACKOFF = { firstMs: 1_000, maxMs: 5 * 60_000 };
 
 export class Bootstrap {
   readonly #options: BootstrapOptions;
@@ -113,11 +113,8 @@ export class Bootstrap {
         // why each of its attempts failed, and that reason is more useful.
         if (!isShiplogError(error, 'timeout')) this.#noteFailure(messageOf(error), error);
         const doublings = this.#downloadCount > countBefore ? countBefore : 0;
-        await sleep(
-          environment.clock,
-          Math.min(RETRY_MS * 2 ** doublings, RETRY_MS_MAX) * (0.5 + environment.random.uniform()),
-          this.#stopping.signal,
-        ).catch(() => {});
+        const pauseMs = backoffMs(BACKOFF, doublings, environment.random);
+        await sleep(environment.clock, pauseMs, this.#stopping.signal).catch(() => {});
       }
     }
     return undefined;

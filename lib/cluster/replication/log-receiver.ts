@@ -7,6 +7,7 @@ import { hex32 } from '../../base/integers.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
 import { errorFromProblem } from '../../protocol/problem.ts';
+import { backoffMs } from '../../env/time/backoff.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { Random } from '../../env/random.ts';
 import { readBody } from '../../env/network/transport.ts';
@@ -74,10 +75,9 @@ const FINAL_REFUSALS = [
  * using this node's id.
  */
 const DUPLICATE_MS_MAX = 3 * LIMITS.heartbeatIntervalMs;
-const BACKOFF_MS_MIN = 50;
-const BACKOFF_MS_MAX = 3_000;
+const BACKOFF = { firstMs: 50, maxMs: 3_000 };
 /** With an arbiter, a restarted primary's writes wait for its holders, so they look for it more often. */
-const HOLDER_BACKOFF_MS_MAX = 500;
+const HOLDER_BACKOFF = { ...BACKOFF, maxMs: 500 };
 /**
  * This text is appended to the timeout error if the upstream's data has always arrived with long gaps. A
  * likely cause is a proxy that buffers the stream.
@@ -212,8 +212,8 @@ export class LogReceiver {
 
   async #run(): Promise<void> {
     const { clock, random, logger, metrics, upstreamUrl } = this.#options;
-    const backoffMsMax = this.#options.longLeases === undefined ? BACKOFF_MS_MAX : HOLDER_BACKOFF_MS_MAX;
-    let backoffMs = BACKOFF_MS_MIN;
+    const backoff = this.#options.longLeases === undefined ? BACKOFF : HOLDER_BACKOFF;
+    let doublings = 0;
     while (!this.#stopping.signal.aborted) {
       const endBefore = this.#options.sink.end.lsn;
       const connectedMs = clock.monotonicMs();
@@ -249,9 +249,8 @@ export class LogReceiver {
       metrics.streamReconnects.increment();
       const madeProgress =
         this.#options.sink.end.lsn > endBefore || clock.monotonicMs() - connectedMs > LIMITS.peerSilentMs;
-      backoffMs = madeProgress ? BACKOFF_MS_MIN : Math.min(backoffMs * 2, backoffMsMax);
-      // Jitter keeps the replicas from all reconnecting at the same time.
-      await sleep(clock, backoffMs * (0.5 + random.uniform()), this.#stopping.signal).catch(() => {});
+      doublings = madeProgress ? 0 : doublings + 1;
+      await sleep(clock, backoffMs(backoff, doublings, random), this.#stopping.signal).catch(() => {});
     }
   }
 

@@ -6,6 +6,7 @@
  * invalidations. See lib/redis/primary/cache-leases/README.md.
  */
 import { messageOf } from '../../../base/errors.ts';
+import { backoffMs } from '../../../env/time/backoff.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
 import {
   CACHE_LEASE_MS,
@@ -47,9 +48,7 @@ export interface NearCacheFigures {
 const DEADLINE_MARGIN_MS = 2_000;
 /** A cache that is unused for this long stops polling, and so loses its lease. */
 const IDLE_MS = 10_000;
-/** The bounds of the exponential back-off after failed polls. */
-const PAUSE_MS_MIN = 100;
-const PAUSE_MS_MAX = 5_000;
+const POLL_BACKOFF = { firstMs: 100, maxMs: 5_000 };
 const FAILURES_BEFORE_PAUSE = 2;
 /** How long the statistics show a limit after it was last hit. */
 const LIMIT_SHOWN_MS = 60_000;
@@ -76,7 +75,7 @@ export class NearCache {
   /** Adding this offset to the local monotonic time gives an upper bound for the cluster's time. */
   #timeOffsetMs = 0;
   #usedMs = -Infinity;
-  #pauseMs = PAUSE_MS_MIN;
+  #pauseCount = 0;
   #refusal: string | undefined;
   #isPenalized = false;
   #tracking: Tracking | undefined;
@@ -258,7 +257,7 @@ export class NearCache {
     this.#refusal = undefined;
     this.#isPenalized = answer.isPenalized;
     if (this.#isPenalized) this.#noteLimit(PENALTY);
-    if (answer.lent.length > 0) this.#pauseMs = PAUSE_MS_MIN;
+    if (answer.lent.length > 0) this.#pauseCount = 0;
     if (answer.grantsLease) {
       this.#leaseEndsMs = sentMs + CACHE_LEASE_MS;
       this.#leaseEndsWallMs = sentWallMs + CACHE_LEASE_MS;
@@ -289,8 +288,8 @@ export class NearCache {
     if (this.#phase === 'closed') return;
     this.#phase = 'paused';
     this.#startOver();
-    await sleep(this.#options.clock, this.#pauseMs);
-    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+    await sleep(this.#options.clock, backoffMs(POLL_BACKOFF, this.#pauseCount));
+    this.#pauseCount += 1;
     if (this.#phase === 'paused') this.#phase = 'idle';
   }
 }
