@@ -52,14 +52,14 @@ describe('changes to a cluster that shiplog init has made', function () {
         );
       }
       await follow(commands);
-      await eventually(async () => (await statusOf(SECOND)).inStep === true);
+      await eventually(async () => (await statusOf(SECOND)).inStep);
     });
     after(() => site?.close());
 
     it('keeps the old version if the new one does not start', async () => {
       const broken = fakePackage(site.home, '99.0.0', { script: '[ $1 != serve ] || exit 70' });
       await underWrites(async () => {
-        const { message } = await rejectionOf(init(`--package ${broken}`));
+        const { message } = await rejectionOf(init(`upgrade ${broken}`));
         expect(message).to.include(`went back to Shiplog ${OLD_LABEL}, which runs again`);
       });
       expect(await statusOf(SECOND)).to.include({ version: OLD.version });
@@ -112,9 +112,9 @@ describe('changes to a cluster that shiplog init has made', function () {
     it('replaces the dead founder by a machine with another address', async () => {
       await underWrites(async () => {
         await site.kill(FIRST);
-        await init('--remove node1');
-        await init(`--add ${THIRD}`);
-        await eventually(async () => (await statusOf(THIRD)).inStep === true);
+        await init('remove node1');
+        await init(`add ${THIRD}`);
+        await eventually(async () => (await statusOf(THIRD)).inStep);
       });
       expect((await statusOf(SECOND)).members.map(({ name }) => name)).to.have.members(['node2', 'node3']);
       expect(await on(SECOND, 'cat /etc/shiplog/node2.json'))
@@ -163,26 +163,26 @@ describe('changes to a cluster that shiplog init has made', function () {
       const pidBefore = await on(FIRST, pid);
       await underWrites(async () => {
         await site.type(
-          'bin/shiplog init --add-token shop --prefix shop/ --quota 1GiB && cp -r shiplog-cluster old',
+          'bin/shiplog init add-token shop --prefix shop/ --quota 1GiB && cp -r shiplog-cluster old',
         );
         const commands = await site.type(
-          'bin/shiplog init --rotate-token client-write admin replication witness',
+          'bin/shiplog init rotate-token client-write admin replication witness',
         );
-        expect((await rejectionOf(init('--retire-tokens'))).message).to.include(
+        expect((await rejectionOf(init('retire-tokens'))).message).to.include(
           'does not accept the new tokens yet',
         );
         await follow(commands);
         expect(await codeOf(FIRST, 'old/tokens.d/shop.token', 'get/shop/a')).to.equal('404');
         expect(await codeOf(FIRST, 'old/tokens.d/shop.token', 'get/blog/a')).to.equal('403');
         expect(await codeOf(FIRST, 'old/client/write.token', 'status')).to.equal('200');
-        await site.type('bin/shiplog init --revoke-token shop');
+        await site.type('bin/shiplog init revoke-token shop');
         const top = `bin/shiplog top https://${FIRST}:4455 --token-file shiplog-cluster/admin.token --ca-file old/ca.pem`;
         expect(await codeOf(FIRST, 'old/client/write.token', 'get/none')).to.equal('404');
         expect(await site.type(top)).to.include('client-write\told\tnode1');
         expect((await rejectionOf(init('retire-tokens'))).message)
           .to.include('client-write is still in use on node1')
           .and.not.include('replication is still in use');
-        await init('--retire-tokens');
+        await init('retire-tokens --force');
       });
       await site.type(`sed -n 's/^replication //p' old/shared/tokens >old/replication.token`);
       for (const name of ['tokens.d/shop', 'client/write', 'admin', 'replication']) {
@@ -196,7 +196,7 @@ describe('changes to a cluster that shiplog init has made', function () {
     it('upgrades the witness, and then both nodes at once', async () => {
       await makeBundle('99.0.0');
       await underWrites(async () => {
-        const commands = await site.type(`bin/shiplog init --package ${BUNDLE}`);
+        const commands = await site.type(`bin/shiplog init upgrade ${BUNDLE}`);
         const nodeInstall = /^ssh .* node\d\/install.sh$/gm;
         expect(await follow(commands.replace(nodeInstall, ''))).to.include(
           'shiplog@witness runs Shiplog 99.0.0',
@@ -246,7 +246,7 @@ describe('changes to a cluster that shiplog init has made', function () {
   async function underWrites(action: () => Promise<void>): Promise<void> {
     round += 1;
     const { length } = await whileWriting(site, `${round}/`, action, WRITE_PAUSE_MS);
-    await eventually(async () => (await statusOf(SECOND)).inStep === true);
+    await eventually(async () => (await statusOf(SECOND)).inStep);
     expect(await curl(SECOND, `get/${round}/[0-${length - 1}]`)).to.equal('written'.repeat(length));
   }
 

@@ -1,18 +1,15 @@
 /** `shiplog init` writes all that the machines of a cluster need, into one folder for each. */
 import type { Command } from 'commander';
 import type { CommandContext } from '../command-context.ts';
-import { findFlagForm, runFlagForm, subcommandFlags } from '../init/flag-forms.ts';
 import { setUpCluster } from '../init/init-actions.ts';
 import { InitCommand } from '../init/init-command.ts';
 import {
   type InitFlags,
-  clusterOption,
   daysOption,
   directoryOption,
   listenOption,
   newClusterOptions,
   restartOptions,
-  rightsOptions,
 } from '../init/init-options.ts';
 import {
   type FolderOf,
@@ -25,14 +22,11 @@ import { NodeRestart } from '../../tools/installer/node-restart.ts';
 /** @param systemdDirectory the program's `config/systemd`. */
 export function addInitCommand(program: Command, context: CommandContext, systemdDirectory: string): void {
   const creationOptions = [directoryOption(), daysOption(), listenOption(), ...newClusterOptions()];
-  const tasks = subcommandFlags(context.environment.clock);
   const restart = restartOptions();
-  const init = new InitCommand(context.terminal, [...creationOptions, ...tasks]);
+  const init = new InitCommand(context.terminal);
   program.addCommand(init.copyInheritedSettings(program));
   for (const option of creationOptions) init.addOption(option);
-  for (const option of [...tasks, clusterOption(), ...rightsOptions(), ...Object.values(restart)]) {
-    init.addOption(option.hideHelp());
-  }
+  for (const option of Object.values(restart)) init.addOption(option.hideHelp());
 
   const folderOf: FolderOf = ({ dir, days, listen }) => ({
     directory: dir,
@@ -40,8 +34,6 @@ export function addInitCommand(program: Command, context: CommandContext, system
     days,
     listenAddress: listen,
   });
-  const forMachines = machineSubcommands(context, folderOf);
-  const forTokens = tokenSubcommands(context, folderOf);
   init
     .summary("generate the installation files for a cluster's machines")
     .usage('[options] <machines...> | <command>')
@@ -64,21 +56,18 @@ If the first host has the name of a command, write it as node1=HOST.`,
     )
     .action(async () => {
       const flags = init.opts<InitFlags>();
-      const flagForm = findFlagForm(init, [...forMachines, ...forTokens]);
-      if (flagForm !== undefined) return runFlagForm(init, flagForm);
-
-      const step = [restart.before, restart.after].find((option) => init.givenOptions.includes(option));
+      const step = [restart.before, restart.after].find((option) => init.isGiven(option));
       if (step !== undefined) {
-        init.allowOnly([restart.wait], step);
+        init.allowOnly([step, restart.wait], step.long!);
         const node = await NodeRestart.open(context, init.getOptionValue(step.attributeName()) as string);
         return step === restart.before ? node.prepare(flags.wait ?? 0) : node.finish(flags.wait ?? 0);
       }
 
-      init.allowOnly(creationOptions);
-      return setUpCluster(context, folderOf(flags), init.machines, flags);
+      init.allowOnly(creationOptions, 'a new cluster');
+      return setUpCluster(context, folderOf(flags), init.args, flags);
     });
-  addSubcommands(init.commandsGroup('Later, for machines:'), forMachines);
-  addSubcommands(init.commandsGroup('Later, for access tokens:'), forTokens);
+  addSubcommands(init.commandsGroup('Later, for machines:'), machineSubcommands(context, folderOf));
+  addSubcommands(init.commandsGroup('Later, for access tokens:'), tokenSubcommands(context, folderOf));
   addHelpSubcommand(init);
 }
 
@@ -93,7 +82,7 @@ function addSubcommands(init: Command, subcommands: readonly Subcommand[]): void
   }
 }
 
-/** Commander's own help command would also answer `init --remove help`, which names a machine. */
+/** Without this command, `init help` would prepare a machine of that name. */
 function addHelpSubcommand(init: Command): void {
   init.command('help [command]', { hidden: true }).action((name: string | undefined) => {
     const command = name === undefined ? init : init.commands.find((each) => each.name() === name);

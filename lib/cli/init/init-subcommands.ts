@@ -21,7 +21,6 @@ import { removeMachines } from './remove-machines.ts';
 export interface Subcommand {
   readonly name: string;
   readonly argument?: string;
-  readonly takesMachines?: boolean;
   readonly summary: string;
   readonly description: string;
   readonly example: string;
@@ -39,7 +38,6 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
     {
       name: 'add',
       argument: '<machines...>',
-      takesMachines: true,
       summary: 'add nodes',
       description:
         'Writes an installation directory for each new node. Write each machine as [NAME=]HOST[:PORT].',
@@ -50,7 +48,6 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
     {
       name: 'remove',
       argument: '<names...>',
-      takesMachines: true,
       summary: 'remove nodes',
       description:
         'Removes nodes from the generated files, and prints the steps that remove them from the ' +
@@ -62,7 +59,6 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
     {
       name: 'renew',
       argument: '[names...]',
-      takesMachines: true,
       summary: 'renew certificates',
       description:
         'Renews the certificates of the named machines, or of all machines if you name none. To get ' +
@@ -85,7 +81,6 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
     {
       name: 'restore',
       argument: '[machines...]',
-      takesMachines: true,
       summary: 'restore a lost cluster from its archive',
       description:
         'Reads the archive, and writes installation directories for a cluster whose first node ' +
@@ -103,7 +98,7 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
       run: (machines, flags) =>
         restoreCluster(context, folderOf(flags), machines, {
           ...flags,
-          restore: flags.at ?? flags.restore ?? true,
+          restore: flags.at ?? true,
         }),
     },
     {

@@ -42,9 +42,6 @@ export async function removeMachines(
 }
 
 function without(cluster: ClusterDescription, removed: readonly Machine[]): ClusterDescription {
-  if (removed.length === 0) {
-    throw new ShiplogError('bad-flag', 'no machine is named, expected a name such as node1');
-  }
   if (removed.some((machine) => machine === cluster.witness)) {
     throw new ShiplogError(
       'bad-flag',

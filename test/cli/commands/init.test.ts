@@ -189,7 +189,7 @@ describe('shiplog init', () => {
           's3://backups/shop?endpoint=env&credentials=role&versions=keep',
           ...(flag === '--archive' ? [MANUAL] : []),
         );
-        await folder.init('--add', '10.0.0.3');
+        await folder.init('add', '10.0.0.3');
         expect(folder.configuration('node3')['archive']).to.include(
           '?endpoint=https://127.0.0.1:9&region=us-east-1&credentials=role&versions=keep',
         );
@@ -291,7 +291,7 @@ describe('shiplog init', () => {
       expect(stderr).to.match(
         /--allow has to cover all public addresses of db1\.example\.com, \S+\.amazonaws\.com\./,
       );
-      const added = await folder.init('--add', 'db2.example.com');
+      const added = await folder.init('add', 'db2.example.com');
       expect(added.stderr).to.include('all public addresses of db1.example.com, db2.example.com');
     });
 
@@ -383,8 +383,8 @@ describe('shiplog init', () => {
       ['db1 --listen db1', 'Expected an IP address'],
       ['10.0.0.1 10.0.0.2 --listen 10.0.0.1', 'only one machine can have'],
       ['fd00::1 fd00::2 --listen 0.0.0.0', 'use --listen ::'],
-      ['--add db1', 'name the folder that `shiplog init` wrote'],
-      ['--add db1 --alias kv', 'cannot be used with'],
+      ['add db1', 'name the folder that `shiplog init` wrote'],
+      ['add db1 --alias kv', 'takes no --alias'],
     ] as const) {
       it(`refuses "${line}", and writes nothing`, async () => {
         const args = line.split(' ').filter((word) => word !== '');
@@ -397,11 +397,11 @@ describe('shiplog init', () => {
 
   it('does not count the witness when it numbers a new node, and needs the token for it (slow)', async () => {
     await folder.init(...PAIR, '--witness', '10.0.0.9');
-    await folder.init('--add', '10.0.0.3');
+    await folder.init('add', '10.0.0.3');
     expect(folder.configuration('node3')).to.include({ host: '10.0.0.3' });
 
     rmSync(folder.path('shared/arbiter-credentials'));
-    expect(await refusalOf('--add', '10.0.0.4')).to.include('shared/arbiter-credentials is missing');
+    expect(await refusalOf('add', '10.0.0.4')).to.include('shared/arbiter-credentials is missing');
   });
 
   describe('for an existing cluster (slow)', () => {
@@ -415,7 +415,7 @@ describe('shiplog init', () => {
     });
 
     it('adds a machine with the same CA, tokens and bucket, and gives the others only their new peers', async () => {
-      const { stdout } = await folder.init('--add', '10.0.0.3');
+      const { stdout } = await folder.init('add', '10.0.0.3');
       expect(changedSince(before)).to.have.members([
         'cluster.json',
         'client/urls',
@@ -447,21 +447,21 @@ describe('shiplog init', () => {
 
     it("gives a new machine no stray file from shared/, and adds none without the bucket's key", async () => {
       folder.userFile('cluster/shared/tokens~', 'revoked');
-      await folder.init('--add', '10.0.0.3');
+      await folder.init('add', '10.0.0.3');
       expect(folder.files()).not.to.have.property('node3/tokens~');
 
       rmSync(folder.path('shared/aws-credentials'));
-      expect(await refusalOf('--add', '10.0.0.4')).to.include('shared/aws-credentials is missing');
+      expect(await refusalOf('add', '10.0.0.4')).to.include('shared/aws-credentials is missing');
     });
 
     it('opens the other machines to a public address that it adds', async () => {
-      const { stdout } = await folder.init('--add', '203.0.113.3');
+      const { stdout } = await folder.init('add', '203.0.113.3');
       expect(settingsOf('node1')).to.deep.equal(['IPAddressAllow=203.0.113.3']);
       expect(stdout.match(/\w+(?=\/install.sh)/g)).to.deep.equal(['node1', 'node2', 'node3']);
     });
 
     it('renews certificates for the same keys', async () => {
-      await folder.init('--renew', '--days', '500');
+      await folder.init('renew', '--days', '500');
       expect(changedSince(before)).to.have.members(['node1/node1.pem', 'node2/node2.pem']);
       expect(daysLeftOf('node1')).to.equal(500);
       await expectValid('node1');
@@ -480,7 +480,7 @@ describe('shiplog init', () => {
           cwd: folder.path(),
           stdio: 'ignore',
         });
-        await folder.init('--renew');
+        await folder.init('renew');
         const ca = new X509Certificate(folder.read('ca.pem'));
         expect(certificateOf('node1').checkIssued(ca)).to.equal(true);
         expect(certificateOf('node1').verify(ca.publicKey)).to.equal(true);
@@ -489,20 +489,20 @@ describe('shiplog init', () => {
 
     it('names a key that is damaged, and keeps its certificate', async () => {
       writeFileSync(folder.path('node1/node1.key'), 'damaged');
-      expect(await refusalOf('--renew', 'node1')).to.match(/can't certify the key in \S+node1\.key/);
+      expect(await refusalOf('renew', 'node1')).to.match(/can't certify the key in \S+node1\.key/);
       expect(changedSince(before)).to.deep.equal(['node1/node1.key']);
     });
 
     it("keeps the scopes' URNs in the folder of an earlier release, whose nodes know no other form", async () => {
       const { scopeForm: _, ...earlier } = JSON.parse(before['cluster.json']!) as Record<string, unknown>;
       writeFileSync(folder.path('cluster.json'), JSON.stringify(earlier));
-      await folder.init('--renew');
+      await folder.init('renew');
       expect(certificateOf('node1').subjectAltName).to.include('URI:urn:shiplog:scope:replication');
     });
 
     it('makes a new key for a named machine whose key was deleted', async () => {
       rmSync(folder.path('node2/node2.key'));
-      expect((await folder.init('--renew', 'node2')).stderr).to.include('--replace');
+      expect((await folder.init('renew', 'node2')).stderr).to.include('--replace');
       expect(changedSince(before)).to.have.members(['node2/node2.key', 'node2/node2.pem']);
       expect(
         certificateOf('node2').checkPrivateKey(createPrivateKey(folder.read('node2/node2.key'))),
@@ -511,37 +511,37 @@ describe('shiplog init', () => {
 
     it('ends no certificate after the CA, and refuses a CA that has expired', async () => {
       folder.daysAhead = 3600;
-      await folder.init('--renew', 'node1');
+      await folder.init('renew', 'node1');
       expect(daysLeftOf('node1')).to.equal(3650);
       folder.daysAhead = 3700;
-      expect(await refusalOf('--renew')).to.include('expired on');
+      expect(await refusalOf('renew')).to.include('expired on');
     });
 
     it('changes nothing for a machine that is there already, unknown or without its folder', async () => {
       mkdirSync(folder.path('node4'));
-      expect(await refusalOf('--add', '10.0.0.2')).to.include('has the address of node2');
-      expect(await refusalOf('--add', '10.0.0.3', '10.0.0.4')).to.include('node4 exists');
-      expect(await refusalOf('--renew', 'node1', 'node9')).to.include('expected one of node1, node2');
+      expect(await refusalOf('add', '10.0.0.2')).to.include('has the address of node2');
+      expect(await refusalOf('add', '10.0.0.3', '10.0.0.4')).to.include('node4 exists');
+      expect(await refusalOf('renew', 'node1', 'node9')).to.include('expected one of node1, node2');
       expect(folder.files()).to.deep.equal(before);
 
       rmSync(folder.path('node2/init.conf'));
-      expect(await refusalOf('--renew')).to.include('node2/init.conf is missing');
+      expect(await refusalOf('renew')).to.include('node2/init.conf is missing');
       rmSync(folder.path('node2'), { recursive: true });
-      expect(await refusalOf('--renew')).to.include('node2 is missing');
+      expect(await refusalOf('renew')).to.include('node2 is missing');
       expect(folder.read('node1/node1.pem')).to.equal(before['node1/node1.pem']);
     });
 
     it("makes no new CA if the CA's key is missing or wrong", async () => {
       writeFileSync(folder.path('ca.key'), before['node1/node1.key']!);
-      expect(await refusalOf('--renew')).to.include('is not the key of the certificate');
+      expect(await refusalOf('renew')).to.include('is not the key of the certificate');
       rmSync(folder.path('ca.key'));
-      expect(await refusalOf('--add', '10.0.0.3')).to.include("ca.key can't be read");
+      expect(await refusalOf('add', '10.0.0.3')).to.include("ca.key can't be read");
       expect(changedSince(before)).to.deep.equal(['ca.key']);
     });
 
     it('refuses a damaged description', async () => {
       writeFileSync(folder.path('cluster.json'), before['cluster.json']!.replace('node1', '../node1'));
-      expect(await refusalOf('--renew')).to.include('cluster.json is damaged');
+      expect(await refusalOf('renew')).to.include('cluster.json is damaged');
     });
   });
 });

@@ -44,7 +44,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       'cluster/node2/node2.json',
       JSON.stringify({ ...folder.configuration('node2'), logLevel: 'debug' }),
     );
-    const { stdout } = await folder.init('--remove', 'node1');
+    const { stdout } = await folder.init('remove', 'node1');
     expect(filesWith('203.0.113.1')).to.deep.equal([]);
     expect(folder.configuration('node2')).to.include({ logLevel: 'debug' });
     expect(stdout).to.include('forget node1 --url https://10.0.0.2:4455').and.not.include('promote');
@@ -56,9 +56,9 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
   ] as const) {
     it(`lets no node found a cluster once ${removed} is removed`, async () => {
       await folder.init('10.0.0.1', '10.0.0.2', '--manual-failover');
-      await folder.init('--remove', removed);
+      await folder.init('remove', removed);
       expect(folder.configuration(left)['peers']).to.deep.equal([url]);
-      await folder.init('--add', 'new=10.0.0.3');
+      await folder.init('add', 'new=10.0.0.3');
       for (const name of [left, 'new']) {
         expect(folder.configuration(name)['peers']).to.deep.equal([url, 'https://10.0.0.3:4455']);
       }
@@ -68,10 +68,10 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
 
   it('keeps the rights of a named token through a change and a rotation, and revokes both secrets', async () => {
     await folder.init('10.0.0.1', '--witness', '10.0.0.9');
-    await folder.init('--add-token', 'shop', '--prefix', 'a b/');
+    await folder.init('add-token', 'shop', '--prefix', 'a b/');
     const first = folder.read('tokens.d/shop.token');
-    await folder.init('--change-token', 'shop', '--quota', '2GiB');
-    const { stdout, stderr } = await folder.init('--rotate-token', 'shop');
+    await folder.init('change-token', 'shop', '--quota', '2GiB');
+    const { stdout, stderr } = await folder.init('rotate-token', 'shop');
     const second = folder.read('tokens.d/shop.token');
     expect(second).not.to.equal(first);
     for (const secret of [first, second]) {
@@ -81,7 +81,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       ]);
       expect(stdout + stderr).not.to.include(secret.trim());
     }
-    await folder.init('--revoke-token', 'shop');
+    await folder.init('revoke-token', 'shop');
     expect([...filesWith('name=shop'), ...filesWith(second)]).to.deep.equal([]);
   });
 
@@ -92,9 +92,9 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     const old: string[] = [];
     while (old.length < 2) {
       old.push(folder.read('client/read.token'));
-      await folder.init('--rotate-token', 'client-read');
+      await folder.init('rotate-token', 'client-read');
     }
-    expect((await folder.init('--retire-tokens')).stderr).to.include("node1 can't be asked");
+    expect((await folder.init('retire-tokens', '--force')).stderr).to.include("node1 can't be asked");
     expect(old.flatMap(filesWith)).to.deep.equal([]);
     expect(folder.read('node1/tokens')).to.include(byHand).and.include(folder.read('client/read.token'));
   });
@@ -247,8 +247,8 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
   it('gives a new package to all machines, also to later ones and to applications', async () => {
     await folder.init('10.0.0.1', '--witness', '10.0.0.9');
     const file = fakePackage(folder.scratch, '2.0.0');
-    await folder.init('--package', file);
-    await folder.init('--add', '10.0.0.2');
+    await folder.init('upgrade', file);
+    await folder.init('add', '10.0.0.2');
     for (const name of ['node1', 'node2', 'witness', 'client']) {
       expect(readFileSync(folder.path(`${name}/shiplog.tgz`))).to.deep.equal(readFileSync(file));
     }
@@ -275,15 +275,10 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(filesWith('name=add')).to.deep.equal([]);
   });
 
-  it('takes the name of a subcommand for a machine if an option shows that', async () => {
+  it('takes the name of a subcommand for a machine only after NAME=', async () => {
     expect((await rejectionOf(folder.init('add', 'db2'))).message).to.include('there is no');
-    expect((await folder.init('--dir', folder.path(), 'add', '--alias', 'kv')).stderr).to.include(
-      '"add" is taken as a machine',
-    );
-    await folder.init('--dir', folder.path(), 'upgrade', '--add', '--manual-failover');
+    await folder.init('node1=add', 'upgrade', '--manual-failover');
     expect(folder.read('client/urls')).to.equal('https://add:4455\nhttps://upgrade:4455\n');
-    await folder.init('--add', 'help');
-    expect(folder.read('client/urls')).to.include('https://help:4455');
   });
 
   it('shows help for the word help, and prepares no machine of that name', async () => {
@@ -325,44 +320,37 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
 
   it('refuses bad input, and changes nothing', async () => {
     await folder.init('10.0.0.1', '10.0.0.2', '--witness', '10.0.0.9');
-    await folder.init('--add-token', 'shop', '--prefix', 'shop/');
+    await folder.init('add-token', 'shop', '--prefix', 'shop/');
     rmSync(folder.path('witness/init.conf'));
     const before = folder.files();
     for (const [line, expected] of [
       ['remove', 'missing required argument'],
-      ['rotate-token shop --prefix a/', 'takes no --prefix'],
+      ['rotate-token shop --prefix a/', "unknown option '--prefix'"],
+      ['--renew', "unknown option '--renew'"],
       ['retire-tokens shop', 'too many arguments'],
       ['renew --force', 'unknown option'],
       ['renew --listen ::', 'init renew takes no --listen'],
-      ['--scope admin renew', 'init renew takes no --scope'],
       ['renew node1 --alias kv', 'a name of all nodes'],
       ['add 10.0.0.3 --alias kv', 'init add takes no --alias'],
       ['add 10.0.0.3 --manual-failover', 'has an arbiter'],
-      ['remove node1 --renew', 'init remove takes no --renew'],
       ['upgrade file --days 9', 'init upgrade takes no --days'],
-      ['restore --restore', 'init restore takes no --restore'],
-      ['--renew --wait 5', 'cannot be used with --wait'],
+      ['renew --wait 5', 'init renew takes no --wait'],
       ['db1 --wait 5', 'takes no --wait'],
-      ['db1 --cluster c', 'use `init restore`'],
-      ['--before-restart file --renew', 'cannot be used with'],
-      ['--remove', 'no machine is named'],
-      ['--remove node1 node7', 'expected one of node1, node2'],
-      ['--remove node1 node2', 'no node would be left'],
-      ['--remove witness', 'need the witness'],
-      ['--remove node1 --add', 'cannot be used with --add'],
-      ['--add-token Shop', 'is taken'],
-      ['--add-token admin', 'is taken'],
-      ['--add-token ../x', 'invalid name'],
-      ['--add-token a --prefix=', 'invalid prefix'],
-      ['--add-token a --quota 1GiB', 'has a quota, which needs'],
-      ['--add-token a b', 'no further argument'],
-      ['--change-token shop', 'needs --scope'],
-      ['--change-token shop --scope admin', 'has a prefix'],
-      ['--rotate-token shop blog', 'no such token'],
-      ['--rotate-token shop witness', 'init.conf is missing'],
-      ['--rotate-token shop --prefix a/', 'needs `init add-token`'],
-      ['--revoke-token shop replication', 'replace it with `init rotate-token`'],
-      ['--package file --alias kv', 'cannot be used with --alias'],
+      ['--before-restart file --days 9', '--before-restart takes no --days'],
+      ['remove node1 node7', 'expected one of node1, node2'],
+      ['remove node1 node2', 'no node would be left'],
+      ['remove witness', 'need the witness'],
+      ['add-token Shop', 'is taken'],
+      ['add-token admin', 'is taken'],
+      ['add-token ../x', 'invalid name'],
+      ['add-token a --prefix=', 'invalid prefix'],
+      ['add-token a --quota 1GiB', 'has a quota, which needs'],
+      ['add-token a b', 'too many arguments'],
+      ['change-token shop', 'needs --scope'],
+      ['change-token shop --scope admin', 'has a prefix'],
+      ['rotate-token shop blog', 'no such token'],
+      ['rotate-token shop witness', 'init.conf is missing'],
+      ['revoke-token shop replication', 'replace it with `init rotate-token`'],
     ] as const) {
       expect((await rejectionOf(folder.init(...line.split(' ')))).message, line).to.include(expected);
     }

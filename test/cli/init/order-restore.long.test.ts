@@ -8,7 +8,7 @@ import { MinioServer } from '../../support/minio-server.ts';
 import { requires } from '../../support/requires.ts';
 import { InitFolder } from './init-folder.ts';
 
-describe('shiplog init --restore', () => {
+describe('shiplog init restore', () => {
   let cluster: TestCluster | undefined;
   let archive: string;
   let folder: InitFolder;
@@ -34,11 +34,11 @@ describe('shiplog init --restore', () => {
   });
 
   it('orders the last write or a moment, and says how many keys that has', async () => {
-    const latest = await folder.init('10.0.0.1', '--archive', archive, '--restore');
+    const latest = await folder.init('restore', '10.0.0.1', '--archive', archive);
     expect(latest.stderr).to.include(`(position ${positions[1]}), with 2 keys`);
     expect((await folder.init('restore', '--at', positions[0]!)).stderr).to.include('with 1 key.');
     expect(folder.configuration('node1')['restore']).to.include({ position: positions[0] });
-    await folder.init('--renew');
+    await folder.init('renew');
     expect(folder.configuration('node1')).not.to.have.property('restore');
   });
 
@@ -72,7 +72,7 @@ describe('shiplog init --restore', () => {
     const secrets = (): string[] =>
       ['client/ca.pem', 'node1/tokens', 'witness/tokens'].map((name) => folder.read(name));
     const former = secrets();
-    await folder.init('10.0.1.1', '10.0.1.2', '--witness', '10.0.1.3', '--restore');
+    await folder.init('restore', '10.0.1.1', '10.0.1.2', '--witness', '10.0.1.3');
 
     expect(secrets()).to.deep.equal(former);
     expect(folder.configuration('node1')).not.to.have.property('archiveKeyFile');
@@ -85,7 +85,7 @@ describe('shiplog init --restore', () => {
     expect(folder.configuration('witness')).to.include({ host: '10.0.1.3' }).and.not.have.property('restore');
     expect(new X509Certificate(folder.read('node2/node2.pem')).checkIP('10.0.1.2')).to.equal('10.0.1.2');
     expect(folder.read('client/urls')).to.equal('https://10.0.1.1:4455\nhttps://10.0.1.2:4455\n');
-    expect((await rejectionOf(folder.init('--archive', '/other', '--restore'))).message).to.include(
+    expect((await rejectionOf(folder.init('restore', '--archive', '/other'))).message).to.include(
       'another arbiter or archive',
     );
   });
@@ -112,7 +112,7 @@ describe('shiplog init --restore', () => {
       expect(await rejectionOf(folder.init(...pair, ...keyFlag))).to.include({ code: 'bad-flag' });
       // The second run finds the folder of the first.
       for (const flags of [pair, []]) {
-        expect((await folder.init(...flags, ...keyFlag, '--restore')).stderr).to.include('with 1 key.');
+        expect((await folder.init('restore', ...flags, ...keyFlag)).stderr).to.include('with 1 key.');
         expect(folder.configuration('node1')['arbiter']).to.include('credentials=role');
         expect(folder.configuration('node1')['archive']).to.include('credentials=role');
         expect(Object.values(folder.files()).join()).not.to.include(secret);
@@ -125,10 +125,9 @@ describe('shiplog init --restore', () => {
 
   it('writes nothing if it has nothing to restore', async () => {
     const refusal = async (...flags: string[]): Promise<string> =>
-      (await rejectionOf(folder.init('10.0.0.1', ...flags))).message;
-    expect(await refusal('--restore')).to.include('--bucket or --archive');
-    expect(await refusal('--cluster', 'ab')).to.include('use `init restore`');
-    expect(await refusal('--archive', archive, '--restore', '1d ago')).to.include('does not reach back');
+      (await rejectionOf(folder.init('restore', '10.0.0.1', ...flags))).message;
+    expect(await refusal()).to.include('--bucket or --archive');
+    expect(await refusal('--archive', archive, '--at', '1d ago')).to.include('does not reach back');
     expect(existsSync(folder.path())).to.equal(false);
   });
 });

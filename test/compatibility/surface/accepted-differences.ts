@@ -23,4 +23,10 @@ export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
     difference: 'new: values.tls requires known members',
     reason: 'It did so as a `secretReference` too.',
   },
+  ...'add add-token change-token cluster prefix quota remove renew restore retire-tokens revoke-token rotate-token scope'
+    .split(' ')
+    .map((flag) => ({
+      difference: `lost: shiplog init --${flag}`,
+      reason: 'Neither the manual nor the help had this flag without a subcommand, such as `init renew`.',
+    })),
 ];

@@ -152,7 +152,7 @@ describe('the install scripts', () => {
     install('0');
     const tokens = `admin ${'x'.repeat(32)}\n`;
     writeFileSync(onMachine('etc/shiplog/tokens'), tokens);
-    await folder.init('--renew');
+    await folder.init('renew');
     expect(install('active').stdout).to.include('Kept /etc/shiplog/tokens').and.not.include('restart');
     expect(read('etc/shiplog/tokens')).to.equal(tokens);
     expect(read('etc/shiplog/node1.pem')).to.equal(folder.read('node1/node1.pem'));
@@ -163,7 +163,7 @@ describe('the install scripts', () => {
     install('0');
     const [key, certificate] = [read('etc/shiplog/node1.key'), read('etc/shiplog/node1.pem')];
     rmSync(folder.path('node1/node1.key'));
-    await folder.init('--renew');
+    await folder.init('renew');
     expect(install('active').stderr).to.include('has another /etc/shiplog/node1.key');
     expect([read('etc/shiplog/node1.key'), read('etc/shiplog/node1.pem')]).to.deep.equal([key, certificate]);
 
@@ -226,12 +226,12 @@ describe('the install scripts', () => {
 
   it('takes over what init has changed, but no revoked token from an older folder', async () => {
     install('0');
-    await folder.init('--add-token', 'shop');
+    await folder.init('add-token', 'shop');
     cpSync(folder.path('node1'), onMachine('older'), { recursive: true });
-    await folder.init('--add-token', 'blog');
+    await folder.init('add-token', 'blog');
     install('active');
     expect(read('etc/shiplog/tokens')).to.include('name=shop').and.include('name=blog');
-    await folder.init('--revoke-token', 'shop', 'blog');
+    await folder.init('revoke-token', 'shop', 'blog');
     install('active');
     cpSync(onMachine('older'), folder.path('node1'), { recursive: true });
     expect(install('active').stdout).to.include('Kept /etc/shiplog/tokens');
@@ -241,7 +241,7 @@ describe('the install scripts', () => {
   it('stops if both init and the operator have changed a file', async () => {
     install('0');
     writeFileSync(onMachine('etc/shiplog/tokens'), '# edited', { flag: 'a' });
-    await folder.init('--add-token', 'shop');
+    await folder.init('add-token', 'shop');
     const { status, stderr } = install('active');
     expect(stderr).to.include('/etc/shiplog/tokens was edited, too');
     expect(status).to.equal(1);
@@ -272,7 +272,7 @@ describe('the install scripts', () => {
     });
 
     const give = (version: string, parts = {}): Promise<unknown> =>
-      folder.init('--package', fakePackage(folder.scratch, version, parts));
+      folder.init('upgrade', fakePackage(folder.scratch, version, parts));
     const installedManifest = (): string => read(`${readlinkSync(onMachine('opt/shiplog'))}/package.json`);
 
     function expectRefusal(expected: string): void {
@@ -552,7 +552,7 @@ describe('the install scripts', () => {
     it('brings back the old program and its files if it is interrupted', async () => {
       await give('1.0.0');
       install('0');
-      await folder.init('--add-token', 'shop');
+      await folder.init('add-token', 'shop');
       await give('1.1.0', { script: '[ "$2" != --after-restart ] || kill -HUP $PPID' });
       expect(install('active').stderr).to.include('went back to Shiplog 1.0.0, which runs again');
       expect(read('etc/shiplog/tokens')).not.to.include('name=shop');
