@@ -12,8 +12,7 @@ import { transform } from 'esbuild';
 const SOURCE = process.argv[2] ?? 'dist';
 const TARGET = join(SOURCE, 'commonjs');
 /** Matches what no program imports: the browser's console, the command line, and the code that only it uses. */
-const UNEXPORTED =
-  /^(console|cli|tools|redis\/(server|import|export))\/|^redis\/collections\/(members-from-rows|stored-form|stream-groups)\./;
+const UNEXPORTED = /^(console|cli|tools|redis\/(server|import|export))\//;
 /** Matches the modules that run as programs of their own, in a thread or a child process. */
 const PROGRAMS = /\/(sqlite-worker|node-main)\./;
 

@@ -130,18 +130,13 @@ async function membersOf(
     return undefined;
   }
   try {
-    const whole = await readCollection(node, key, value, { min }).catch(async (error: unknown) => {
-      if (isShiplogError(error, 'damages-collection') || isShiplogError(error, 'not-found')) throw error;
-      // A proxy that does not pass the route may answer it in any way.
-      // This import is lazy because it loads the evaluator.
-      const { membersFromRows } = await import('../../redis/collections/members-from-rows.ts');
-      return membersFromRows(new ShiplogClient(node), key, found);
-    });
+    const whole = await readCollection(node, key, value, { min });
     if (whole.hasChanged) {
       terminal.warn('The key has changed meanwhile, so members may be missing or repeated.');
     }
     return whole;
   } catch (error) {
+    if (isShiplogError(error, 'peer-protocol')) error.message += '. A proxy has to pass /collection/';
     if (isShiplogError(error, 'damages-collection')) terminal.warn(error.message);
     else if (!isShiplogError(error, 'not-found')) throw error;
     return undefined;

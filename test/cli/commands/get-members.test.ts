@@ -6,7 +6,8 @@ import { addGetCommand } from '../../../lib/cli/commands/get.ts';
 import { Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import { connect } from '../../../lib/client/index.ts';
 import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
-import { type CannedAnswer, FaultyLink, problem } from '../../redis/faulty-link.ts';
+import { rejectionOf } from '../../env/rejection.ts';
+import { type CannedAnswer, FaultyLink } from '../../redis/faulty-link.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { createTestContext } from '../test-context.ts';
@@ -71,33 +72,13 @@ describe('get of a Redis collection (slow)', () => {
     'a proxy that answers with other JSON': { status: 200, body: '{}' },
     'a proxy without a backend': { status: 503, body: '<html>Unavailable</html>' },
   })) {
-    it(`prints the same behind ${name}`, async () => {
+    it(`fails behind ${name}, and prints no stored value in place of the members`, async () => {
       await using link = await FaultyLink.to(node);
       link.answers = (request) => (request.startsWith('GET /collection/') ? answer : undefined);
-      for (const args of [['small', '--json'], ['large', '--json'], ['large'], ['damaged', '--json']]) {
-        expect(await get(args, { url: link.url })).to.equal(await get(args));
-      }
+      const { message } = await rejectionOf(get(['large'], { url: link.url }));
+      expect(message).to.include('/collection/');
     });
   }
-
-  it('fails behind such a proxy if a write replaces the pages meanwhile', async () => {
-    const moving = collectionOf('moving', ['a']);
-    const client = connect(node.url);
-    await client.batch([moving.root, ...moving.pages].map(({ key, value }) => ({ set: key, value })));
-    await using link = await FaultyLink.to(node);
-    link.answers = (request) => {
-      if (request.startsWith('GET /collection/')) return problem(404, 'no-such-route');
-      return request.includes('-page-') ? problem(404, 'not-found') : undefined;
-    };
-    link.holds = /^GET \/get\/moving[ ?]/;
-    const getting = get(['moving'], { url: link.url }).catch(String);
-    await link.untilHolding();
-    await link.deliver(link.holds);
-    await link.untilHolding();
-    await client.set('moving', 'a string');
-    await link.deliver();
-    expect(await getting).to.include('has changed while its pages were read');
-  });
 
   it('prints the stored value of a damaged one', async () => {
     expect(await get(['damaged'], { isTTY: true })).to.equal(`${DAMAGED}\n`);
