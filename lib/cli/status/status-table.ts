@@ -288,7 +288,7 @@ function epochOf({ epoch }: StatusDocument): string {
 
 function lagOf({ upstream, inStep }: StatusDocument): string {
   if (upstream === null) return '-';
-  if (inStep === true) return 'in step';
+  if (inStep) return 'in step';
   if (!upstream.connected || upstream.lagOperations === null) return 'unknown';
   return upstream.lagMs === null
     ? `${upstream.lagOperations} ops`
