@@ -99,8 +99,6 @@ export const LIMITS = {
   digestsMax: 4,
   /** The size limit of a log frame's payload. A node refuses a larger one, whether from a file or a peer. */
   framePayloadBytesMax: 25 * MIB,
-  /** A frame with more payload is a "large frame". */
-  ordinaryFramePayloadBytesMax: 17 * MIB,
   frameOperationsMax: 1 << 20,
   /** The size limit of a control message between nodes: a control frame, or a request or response body. */
   controlPayloadBytesMax: 1 * MIB,
@@ -240,8 +238,8 @@ export const LIMITS = {
 } as const;
 
 assert(
-  LIMITS.ordinaryFramePayloadBytesMax >= LIMITS.valueBytesMax + LIMITS.keyBytesMax + 64,
-  'the largest operation fits an ordinary frame',
+  LIMITS.framePayloadBytesMax >= LIMITS.valueBytesMax + LIMITS.keyBytesMax + 64,
+  'the largest operation fits a frame',
 );
 assert(
   LIMITS.batchBytesMax + LIMITS.answerOutcomeBytesMax <= LIMITS.framePayloadBytesMax,

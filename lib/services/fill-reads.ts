@@ -115,18 +115,11 @@ export class FillReads implements ShownFills {
       if (!(error instanceof TransportError || isShiplogError(error))) throw error;
       // The primary may have synced the fill, and return with it. Only a cluster without leases accepts that miss.
       const { isInStep, step } = this.#host;
-      if ((isInStep() || step.mayBeStale) && !lacksRoute(error)) throw unseenFill();
+      if (isInStep() || step.mayBeStale) throw unseenFill();
     }
   }
 }
 
 function unseenFill(): ShiplogError {
   return expectedError('not-in-step', 'the primary may be syncing a new entry that this read has to show');
-}
-
-/** Returns true if a proxy rejects the request itself, so that no retry would succeed. */
-function lacksRoute(error: TransportError | ShiplogError): boolean {
-  if (error instanceof TransportError) return false;
-  const status = Number(error.extra?.['status'] ?? error.status);
-  return status >= 400 && status < 500;
 }

@@ -16,7 +16,6 @@ import type { Logger } from '../env/observe/logger.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { Committer } from '../storage/committer.ts';
 import type { DiskShortage } from '../storage/disk-reserve.ts';
-import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { FrameSource } from '../storage/wal/wal.ts';
 import {
   type Commit,
@@ -165,10 +164,9 @@ export class GroupCommit {
   /** @throws ShiplogError `batch-too-large`. */
   #checkBatch({ operationCount, bytes }: QueueEntry): void {
     checkBatchSize(operationCount, bytes);
-    // Clients retry after `overloaded`, so a batch that can never fit gets a permanent error. Only a large
-    // frame can exceed even the smallest queue.
+    // Clients retry after `overloaded`, so a batch that can never fit gets a permanent error.
     const queueBytesMax = this.#options.queueBytesMax();
-    if (isLargeFrame(bytes) && bytes > queueBytesMax) {
+    if (bytes > queueBytesMax) {
       throw new ShiplogError(
         'batch-too-large',
         `the operations take ${bytes} bytes, expected at most ${queueBytesMax} (--queue-bytes-max)`,

@@ -13,6 +13,7 @@ import { clientOf } from '../connection/node-client.ts';
 import type { ClientFiles } from '../../env/observe/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { writeResults } from '../terminal/write-results.ts';
+import { compareKeys } from '../../protocol/key-order.ts';
 import { undoCommand } from '../undo/undo-command.ts';
 import { printableJson } from '../terminal/printable-json.ts';
 
@@ -156,13 +157,8 @@ async function* linesOf(
       ...page.keys,
       ...(page.prefixes ?? []).map((folded) => ({ key: folded, isFolded: true })),
     ];
-    // With `--delimiter`, the node returns keys and common prefixes in separate lists. Merge them in byte
-    // order.
-    if (page.prefixes !== undefined) {
-      entries.sort(
-        (one, other) => (reverse ? -1 : 1) * Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)),
-      );
-    }
+    // With `--delimiter`, the node returns keys and common prefixes in separate lists.
+    if (page.prefixes) entries.sort((one, other) => (reverse ? -1 : 1) * compareKeys(one.key, other.key));
     yield entries
       .map((entry) =>
         json !== true

@@ -1,16 +1,9 @@
 import { statSync, type StatsFs, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/**
- * Returns the free bytes that an unprivileged process can use: the available blocks times the block size,
- * `frsize`. Older Node.js versions lack `frsize`, so `bsize` (the preferred I/O size) is the fallback.
- */
-export function freeBytesOf({
-  bavail,
-  bsize,
-  frsize,
-}: Partial<StatsFs> & Pick<StatsFs, 'bavail' | 'bsize'>): number {
-  return bavail * (frsize ?? bsize);
+/** Returns the free bytes that an unprivileged process can use. `bsize` is only the preferred I/O size. */
+export function freeBytesOf({ bavail, frsize }: StatsFs): number {
+  return bavail * frsize;
 }
 
 /**

@@ -7,6 +7,7 @@
  * For a page, that holds only up to the page's end, so that a short page is cheap however many writes are pending.
  */
 import { MIB } from '../../base/limits.ts';
+import { compareKeys } from '../../protocol/key-order.ts';
 import { type KeyBounds, type KeyDetail, foldedKey } from '../../protocol/key-range.ts';
 import { isPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
@@ -67,8 +68,7 @@ export class KeyOverlay {
 
   /** Keeps the first `count` rows, and ends the search there, because the listing can't reach any later key. */
   #narrow(search: KeySearch, count: number): void {
-    const sorted = inListingOrder(this.rows, search.isReverse);
-    this.rows.splice(0, Infinity, ...sorted.slice(0, count));
+    this.rows.sort(listingOrder(search.isReverse)).splice(count);
     search[search.isReverse ? 'low' : 'high'] = Buffer.from(this.rows.at(-1)!.key);
   }
 
@@ -88,7 +88,7 @@ export class KeyOverlay {
     const lastKey = stored.isLast ? undefined : stored.entries.at(-1)!.key;
     const entries: ListedKey[] = [];
     let valueBytes = 0;
-    for (const entry of inListingOrder([...candidates.values()], isReverse)) {
+    for (const entry of [...candidates.values()].sort(listingOrder(isReverse))) {
       valueBytes += Buffer.byteLength(entry.value ?? '');
       if (entries.length === limit || (valueBytes > bytesMax && entries.length > 0)) {
         return { lsn: this.lsn, entries, isLast: false };
@@ -100,14 +100,8 @@ export class KeyOverlay {
   }
 }
 
-function inListingOrder<Entry extends { readonly key: string }>(
-  entries: readonly Entry[],
-  isReverse: boolean,
-): Entry[] {
-  return entries
-    .map((entry) => ({ entry, bytes: Buffer.from(entry.key) }))
-    .sort((one, other) => (isReverse ? -1 : 1) * Buffer.compare(one.bytes, other.bytes))
-    .map(({ entry }) => entry);
+function listingOrder(isReverse: boolean): (one: ListedKey, other: ListedKey) => number {
+  return (one, other) => (isReverse ? -1 : 1) * compareKeys(one.key, other.key);
 }
 
 function entryOf({ value, ...row }: OverlayRow, detail: KeyDetail): ListedKey {

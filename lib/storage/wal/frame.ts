@@ -31,11 +31,6 @@ export function lastLsnOf(header: FrameHeader): number {
   return header.firstLsn + header.operationCount - 1;
 }
 
-/** Returns whether a frame exceeds the size that ordinary writes can reach. */
-export function isLargeFrame(payloadBytes: number): boolean {
-  return payloadBytes > LIMITS.ordinaryFramePayloadBytesMax;
-}
-
 export interface FrameContent {
   readonly firstLsn: number;
   readonly epochNumber: number;

@@ -211,18 +211,15 @@ describe('fills', () => {
     });
   }
 
-  for (const [status, outcome] of [
-    [404, undefined],
-    [503, 'not-in-step'],
-  ] as const) {
-    it(`make a replica ${outcome ? 'refuse' : 'serve'} a read if a proxy answers its request with ${status}`, async () => {
+  for (const status of [404, 503]) {
+    it(`make a replica refuse a read if a proxy answers its request with ${status}`, async () => {
       const handler = cluster.handlerOf(primary.node);
       cluster.network.lead(replica.url, primary.url, 'http://proxy');
       cluster.network.listen('http://proxy', async (request) =>
         request.target === FILLS_PATH ? { status, headers: {}, body: bodyOf() } : handler(request),
       );
       const read = cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
-      expect(await read.catch(({ code }: { code: string }) => code)).to.equal(outcome);
+      expect(await read.catch(({ code }: { code: string }) => code)).to.equal('not-in-step');
     });
   }
 
