@@ -55,6 +55,19 @@ describe('the time that a starting node gets', () => {
     await systemd.stopping();
     expect(extensionsMs()).to.have.length(3);
   });
+
+  it('is not extended by the migration of a snapshot that a ready node has fetched', async () => {
+    using resources = new DisposableStack();
+    const { clock, systemd, extensionsMs } = notifier(resources);
+    await systemd.ready(
+      () => 'replica',
+      () => Promise.resolve(),
+    );
+    systemd.migrating();
+    await clock.advance(10_000);
+    await systemd.stopping();
+    expect(extensionsMs()).to.deep.equal([]);
+  });
 });
 
 function notifier(resources: DisposableStack) {
