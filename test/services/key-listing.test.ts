@@ -173,7 +173,9 @@ describe('listing keys that SQLite does not have yet', () => {
     await Promise.resolve();
     write([del('a/0'), put('a/00', 'v')]);
     const untilApplied = (): Promise<void> => applying;
-    const list = await listKeys({ ...source, untilApplied }, { prefix: 'a/', limit: 2, detail: 'key' });
+    // With a delimiter, even a short page needs all pending keys.
+    const request = { prefix: 'a/', delimiter: '/', limit: 2, detail: 'key' } as const;
+    const list = await listKeys({ ...source, untilApplied }, request);
     expect(table.applied.lsn).to.equal(log.lsn - 2);
     expect(list.entries).to.deep.equal([{ key: 'a/00' }, { key: 'a/1' }]);
     expect(list.position.lsn).to.equal(log.lsn);
