@@ -75,7 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       actionMs: 300,
     },
-    caughtAt: 10,
+    caughtAt: 5,
   },
   {
     name: 'cached-tail-trusted',
@@ -158,7 +158,7 @@ export const MUTANTS: readonly Mutant[] = [
         ['promote-when-dead', 3],
       ],
     },
-    caughtAt: 139,
+    caughtAt: 38,
   },
   {
     name: 'segment-names-not-synced',
@@ -695,7 +695,7 @@ export const MUTANTS: readonly Mutant[] = [
         ['promote-when-dead', 1],
       ],
     },
-    caughtAt: 6,
+    caughtAt: 114,
   },
   {
     name: 'min-ignored',
