@@ -30,7 +30,7 @@ async function useCalls(db) {
 
 async function useLocks(db) {
   const first = await db.lock('job');
-  const waiting = db.lock('job', { wait: '1min' });
+  const waiting = db.lock('job', { timeout: '1min' });
   await first[Symbol.asyncDispose]();
   const second = await waiting;
   assert.deepEqual([first.signal.aborted, second.signal.aborted], [true, false]);
