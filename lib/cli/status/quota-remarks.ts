@@ -10,7 +10,7 @@ export function remarksOnQuotas(statuses: readonly StatusDocument[]): readonly s
   const leading = statuses.find(takesWrites) ?? statuses[0];
   if (leading === undefined) return [];
   const heirs = statuses.filter((status) => mayTakeOver(status, leading));
-  return leading.quotas.flatMap((quota) => [...remarksOnUse(quota), ...remarksOnHeirs(quota, heirs)]);
+  return (leading.quotas ?? []).flatMap((quota) => [...remarksOnUse(quota), ...remarksOnHeirs(quota, heirs)]);
 }
 
 function mayTakeOver({ nodeId, clusterId }: StatusDocument, leading: StatusDocument): boolean {
@@ -30,7 +30,7 @@ function remarksOnHeirs(
   heirs: readonly StatusDocument[],
 ): readonly string[] {
   return heirs
-    .filter(({ quotas }) => quotas.find((quota) => quota.name === name)?.quotaBytes !== quotaBytes)
+    .filter(({ quotas }) => quotas?.find((quota) => quota.name === name)?.quotaBytes !== quotaBytes)
     .map(
       (heir) => `${heir.name} has a different quota for the token ${name}, or none: compare the token files`,
     );
