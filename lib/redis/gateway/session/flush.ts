@@ -80,7 +80,7 @@ async function noteBreak({ context: { cluster, warn } }: Session, note: FlushNot
     await cluster.resolveInDoubt({ prefix: note.prefix }, LATE_NOTE_OPTIONS);
     await cluster.deleteFlushed([], note, LATE_NOTE_OPTIONS);
   } catch {
-    warn(`a ${note.command} of ${note.redisClient} broke off, which the primary could not be told`);
+    warn(`a ${note.command} of ${note.redisClient} broke off, and the primary's log may lack its end`);
   }
 }
 
