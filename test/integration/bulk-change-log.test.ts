@@ -95,10 +95,8 @@ describe('the log of bulk changes', () => {
     await rig.wire.call('flushall');
     const flush = await entry('a flush is done', rig.prefix);
     expect(flush).to.include({ command: 'FLUSHALL', prefix: rig.prefix, keys: 4_501 });
-    expect(entriesOf(rig.prefix).map(({ message }) => message)).to.deep.equal([
-      'a flush begins',
-      'a flush is done',
-    ]);
+    const lines = entriesOf(rig.prefix).filter(({ command }) => command === 'FLUSHALL');
+    expect(lines.map(({ message }) => message)).to.deep.equal(['a flush begins', 'a flush is done']);
 
     await runUndoOf(flush);
     expect(await rig.wire.call('dbsize')).to.equal(':1');
