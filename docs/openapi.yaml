@@ -1909,7 +1909,7 @@ components:
         | 500 | `internal`, `store-failed`, `log-damaged`, `log-poisoned` | The node failed. Its log says why. |
         | 502 | `peer-protocol` | Another node sent something invalid. |
         | 502 | `archive-failed`, `archive-damaged`, `archive-key-needed` | The archive can not be read. |
-        | 503 | `not-ready`, `stopping`, `overloaded` | Retry, or ask another node. |
+        | 503 | `not-ready`, `stopping`, `overloaded`, `row-damaged` | Retry, or ask another node. |
         | 503 | `not-in-step`, `position-not-reached` | The node is behind. Retry, or ask another node. |
         | 503 | `no-primary`, `not-primary` | There is no primary, or it is changing. Retry. |
         | 503 | `read-only-replica` | This replica rejects writes. Send them to the primary. |

@@ -154,6 +154,7 @@ export const ERROR_KINDS = {
     retryable: false,
   },
   'store-failed': { status: 500, title: 'SQLite reported an error', retryable: false },
+  'row-damaged': { status: 503, title: 'The stored row of a key is damaged', retryable: true },
   'data-directory-in-use': {
     status: 500,
     title: 'Another process uses the data directory',

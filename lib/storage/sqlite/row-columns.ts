@@ -2,16 +2,16 @@
  * Maps a row (protocol/row.ts) to the columns of the table `kv`.
  *
  * The column `value` has the type TEXT, in which SQLite keeps any bytes. But reading them as text would damage
- * a binary value. So such a row has a 1 in the column `digest`, and its value is read as a BLOB.
+ * a binary value. So the column `digest` marks such a row (see row-checksum.ts), and its value is read as a BLOB.
  */
 import type { Database } from 'better-sqlite3';
 import type { KeyedRow, WrittenRow } from '../../protocol/row.ts';
+import { checkRow, checksumOfRow } from './row-checksum.ts';
 
 /** The SQL expression that gives a row's `Value`. */
-export const VALUE_FIELD = 'CASE WHEN digest IS NULL THEN value ELSE CAST(value AS BLOB) END';
-const NUMBER_FIELDS = 'lsn, expires_at_ms AS expiresAtMs';
+export const VALUE_FIELD = 'CASE WHEN digest & 1 THEN CAST(value AS BLOB) ELSE value END';
 /** The column list of a SELECT that returns a `StoredRow`. */
-export const ROW_FIELDS = `${VALUE_FIELD} AS value, ${NUMBER_FIELDS}`;
+const ROW_FIELDS = `${VALUE_FIELD} AS value, lsn, expires_at_ms AS expiresAtMs`;
 /** The column list of a SELECT that returns a `KeyedRow`. */
 export const KEYED_ROW_FIELDS = `key, ${ROW_FIELDS}`;
 /** Those columns as an array, which is cheaper to build and to send to another thread. */
@@ -22,42 +22,46 @@ export type RowTuple = readonly [
   expiresAtMs: number | null,
 ];
 
-/** These columns are read faster than `ROW_FIELDS`, but only suit a SELECT with the condition `IS_TEXT_ROW`. */
-export const TEXT_ROW_FIELDS = `value, ${NUMBER_FIELDS}`;
-export const IS_TEXT_ROW = 'digest IS NULL';
+/** The column list of a SELECT that returns an `UncheckedRow` as an array. Further columns may follow. */
+export const UNCHECKED_FIELDS = `${VALUE_FIELD}, lsn, expires_at_ms, digest`;
+export type UncheckedRow<More extends unknown[] = []> = readonly [
+  value: KeyedRow['value'],
+  lsn: number,
+  expiresAtMs: number | null,
+  checksum: number,
+  ...More,
+];
+
+/** @throws DamagedRowError */
+export function checkedRow(key: string, columns: UncheckedRow<unknown[]>): KeyedRow {
+  const row = { key, value: columns[0], lsn: columns[1], expiresAtMs: columns[2] };
+  checkRow(row, columns[3]);
+  return row;
+}
 
 /** The SQL expression for the bytes of a row's key and value. SQLite need not read the value for it. */
 export const BYTES_FIELD = 'octet_length(key) + octet_length(value)';
 
 /** The columns of an INSERT. */
 export const ROW_COLUMNS = ['key', 'value', 'lsn', 'expires_at_ms', 'digest'] as const;
-export const BINARY_MARK = 1;
-
-/**
- * Returns the SQL expressions for `ROW_COLUMNS`, which take `RowParameters`. The mark is a constant, because
- * one more parameter would slow down every write.
- */
-export function rowValuesOf(isBinary: boolean): string {
-  return `?, CAST(? AS TEXT), ?, ?, ${isBinary ? BINARY_MARK : 'NULL'}`;
-}
+/** The SQL expressions for `ROW_COLUMNS`, which take `RowParameters`. */
+export const ROW_VALUES = '?, CAST(? AS TEXT), ?, ?, ?';
 
 export type RowParameters = readonly [
   key: string,
   value: WrittenRow['value'],
   lsn: number,
   expiresAtMs: number | null,
+  checksum: number,
 ];
-export const ROW_PARAMETER_COUNT: RowParameters['length'] = 4;
 
-export function parametersOf({ key, value, lsn, expiresAtMs }: WrittenRow): RowParameters {
-  return [key, value, lsn, expiresAtMs];
+export function parametersOf({ key, value, lsn, expiresAtMs }: WrittenRow, checksum: number): RowParameters {
+  return [key, value, lsn, expiresAtMs, checksum];
 }
 
 export function prepareRowInsert(database: Database): (row: KeyedRow) => void {
-  const insert = `INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES`;
-  const ofText = database.prepare(`${insert} (${rowValuesOf(false)})`);
-  const ofBinary = database.prepare(`${insert} (${rowValuesOf(true)})`);
-  return (row) => void (typeof row.value === 'string' ? ofText : ofBinary).run(parametersOf(row));
+  const insert = database.prepare(`INSERT INTO kv(${ROW_COLUMNS.join(', ')}) VALUES (${ROW_VALUES})`);
+  return (row) => void insert.run(parametersOf(row, checksumOfRow(row)));
 }
 
 /** Repairs a row that came from another thread, because a Buffer arrives there as a plain Uint8Array. */

@@ -1,23 +1,22 @@
 /** Inserts or updates rows of the table `kv`, many with each statement. */
 import type { Database, Statement } from 'better-sqlite3';
-import { ROW_COLUMNS, ROW_PARAMETER_COUNT, type RowParameters, rowValuesOf } from './row-columns.ts';
+import { ROW_COLUMNS, ROW_VALUES, type RowParameters } from './row-columns.ts';
 
 /** With one statement per row, the overhead of calling SQLite would take a third of the time. */
 const ROWS_PER_STATEMENT = 32;
 /** Each row begins with its row id. */
-const PARAMETERS_PER_ROW = 1 + ROW_PARAMETER_COUNT;
+const PARAMETERS_PER_ROW = 1 + ROW_COLUMNS.length;
 
 type Parameter = RowParameters[number];
 
-/** One instance takes either rows of text or rows with binary values. */
 export class RowUpserts {
   readonly #upsertOne: Statement<[Parameter[]]>;
   readonly #upsertMany: Statement<[Parameter[]]>;
   #waiting: Parameter[] = [];
 
-  constructor(database: Database, { isBinary }: { readonly isBinary: boolean }) {
-    this.#upsertOne = database.prepare<[Parameter[]]>(upsertOf(1, isBinary));
-    this.#upsertMany = database.prepare<[Parameter[]]>(upsertOf(ROWS_PER_STATEMENT, isBinary));
+  constructor(database: Database) {
+    this.#upsertOne = database.prepare<[Parameter[]]>(upsertOf(1));
+    this.#upsertMany = database.prepare<[Parameter[]]>(upsertOf(ROWS_PER_STATEMENT));
   }
 
   /** Writes a row now or at the next `flush`. Until then, no key may be added twice. */
@@ -43,8 +42,8 @@ export class RowUpserts {
  * - With `OR FAIL`, SQLite keeps no journal for undoing a half-done statement. That is safe, because any
  *   error rolls back the whole transaction.
  */
-function upsertOf(rowCount: number, isBinary: boolean): string {
-  const rows = Array.from({ length: rowCount }, () => `(?, ${rowValuesOf(isBinary)})`);
+function upsertOf(rowCount: number): string {
+  const rows = Array.from({ length: rowCount }, () => `(?, ${ROW_VALUES})`);
   const changes = ROW_COLUMNS.filter((column) => column !== 'key').map(
     (column) => `${column} = excluded.${column}`,
   );

@@ -11,6 +11,7 @@ import { RunFile } from '../../env/sort/run-file.ts';
 import type { KeyBounds } from '../../protocol/key-range.ts';
 import { RECORD_KIND, addRowRecord } from '../table/row-record.ts';
 import { WITHIN_BOUNDS } from './key-pages.ts';
+import { marksBinary } from './row-checksum.ts';
 import { keepFewPages } from './sqlite-connection.ts';
 import { runScan } from './sqlite-scans.ts';
 
@@ -40,7 +41,7 @@ type ScannedRow = readonly [
   keyBytes: number,
   lsn: number,
   expiresAtMs: number | null,
-  binaryMark: number | null,
+  checksum: number,
   rowId: number,
 ];
 
@@ -63,10 +64,10 @@ export async function sortRows(
     let scannedCount = 0;
     for (const row of scan(database, bounds, usesIndex)) {
       scannedCount += 1;
-      const [bytes, keyBytes, lsn, expiresAtMs, binaryMark, rowId] = row;
+      const [bytes, keyBytes, lsn, expiresAtMs, checksum, rowId] = row;
       if (bytes === null) continue;
       const key = bytes.subarray(0, keyBytes);
-      const kind = binaryMark === null ? RECORD_KIND.text : RECORD_KIND.binary;
+      const kind = marksBinary(checksum) ? RECORD_KIND.binary : RECORD_KIND.text;
       onRow?.(key, rowId);
       addRowRecord(sort, key, { kind, lsn, expiresAtMs, value: bytes.subarray(keyBytes) });
       if (sort.isFull) await sort.spill();

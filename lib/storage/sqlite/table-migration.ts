@@ -11,6 +11,7 @@
  *   7        `renewed`
  *   8        `kv_marked`, with the first page
  *   13       `kv_by_expiry_bucket` in place of `kv_by_deadline`. A node that lacked the space kept the old index.
+ *   14       a checksum in the column `digest`, which had only a 1 for a binary value
  *
  * A file of any format lacks auto-vacuum if release 0.5 or earlier created it.
  *
@@ -22,6 +23,9 @@ import { rmSync } from 'node:fs';
 import { DiskFullError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
+import type { Value } from '../../protocol/value.ts';
+import { checksumOfRow } from './row-checksum.ts';
+import { VALUE_FIELD } from './row-columns.ts';
 import { SCHEMA, TABLE_FORMAT, hasObject, tableBytesOf } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 
@@ -60,9 +64,9 @@ const STEPS: readonly Step[] = [
     run: rewriteWithAutoVacuum,
   },
   {
-    what: 'indexing the expiry times',
-    isNeeded: (database) => formatOf(database) < TABLE_FORMAT || hasObject(database, DEADLINE_INDEX_NAME),
-    neededBytes: (database) => BYTES_PER_EXPIRING_ROW * countExpiringRows(database),
+    what: 'adding checksums, and indexing the expiry times',
+    isNeeded: (database) => formatOf(database) < TABLE_FORMAT,
+    neededBytes: (database) => tableBytesOf(database) + BYTES_PER_EXPIRING_ROW * countExpiringRows(database),
     run: (database) => database.transaction(completeSchema).immediate(database),
   },
 ];
@@ -133,10 +137,18 @@ function completeSchema(database: Database): void {
     database.pragma('auto_vacuum = INCREMENTAL');
     database.exec(`DROP INDEX ${DEADLINE_INDEX_NAME}`);
   }
+  addChecksums(database);
   for (const [name, sql] of Object.entries(SCHEMA)) {
     if (!hasObject(database, name)) database.exec(sql);
   }
   database.pragma(`user_version = ${TABLE_FORMAT}`);
+}
+
+function addChecksums(database: Database): void {
+  database.function('checksum', (key: string, value: Value, lsn: number, expiresAtMs: number | null) =>
+    checksumOfRow({ key, value, lsn, expiresAtMs }),
+  );
+  database.exec(`UPDATE OR FAIL kv SET digest = checksum(key, ${VALUE_FIELD}, lsn, expires_at_ms)`);
 }
 
 function noRoom(neededBytes: number, shortage: string): DiskFullError {

@@ -458,12 +458,12 @@ describe('SqliteStore', () => {
   it('refuses a newer format and says what to do', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     const database = new SqliteDatabase(path);
-    database.pragma('user_version = 14');
+    database.pragma('user_version = 15');
     database.close();
     const error = await refusal(path);
     expect(isShiplogError(error, 'data-directory-invalid')).to.equal(true);
     expect(error.message).to.match(
-      /has format 14, this version of Shiplog reads up to 13: run the newer Shiplog/,
+      /has format 15, this version of Shiplog reads up to 14: run the newer Shiplog/,
     );
   });
 

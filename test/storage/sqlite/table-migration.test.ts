@@ -33,7 +33,8 @@ const OLD_TABLES = {
   'format 7': FORMAT_7,
   'format 8': BACK_TO_FORMAT_8,
   'format 13 with the old index': `${BACK_TO_FORMAT_8}; PRAGMA user_version = 13`,
-  'format 13 without auto-vacuum': NO_AUTO_VACUUM,
+  'format 13': 'PRAGMA user_version = 13',
+  'format 13 without auto-vacuum': `PRAGMA user_version = 13; ${NO_AUTO_VACUUM}`,
 };
 
 describe('the migration of a table', () => {
@@ -66,7 +67,7 @@ describe('the migration of a table', () => {
   }
 
   const rowsOf = (database: Database): string =>
-    JSON.stringify(database.prepare('SELECT * FROM kv').raw().all());
+    JSON.stringify(database.prepare('SELECT key, value, lsn, expires_at_ms FROM kv').raw().all());
   const layoutOf = (database: Database): unknown[] => [
     formatOf(database),
     database.pragma('auto_vacuum', { simple: true }) !== 0,
@@ -130,9 +131,9 @@ describe('the migration of a table', () => {
     expect(inFile((database) => database.pragma('freelist_count', { simple: true }))).to.be.above(50);
   });
 
-  for (const [name, script] of [
-    ['index', FORMAT_2],
-    ['rewrite', OLD_TABLES['format 13 without auto-vacuum']],
+  for (const [name, script, walEnd] of [
+    ['index', FORMAT_2, -1],
+    ['rewrite', OLD_TABLES['format 13 without auto-vacuum'], 50_000],
   ] as const) {
     it(`leaves the old table if a kill comes during the ${name}, and then begins again`, () => {
       create(script);
@@ -144,7 +145,7 @@ describe('the migration of a table', () => {
         // An open read keeps the migration's pages in the WAL.
         reader.exec('BEGIN; SELECT * FROM applied');
         inFile((writer) => migrateTable(writer.exec('PRAGMA busy_timeout = 0'), () => {}));
-        writeFileSync(`${killed}-wal`, readFileSync(`${path}-wal`).subarray(0, -1));
+        writeFileSync(`${killed}-wal`, readFileSync(`${path}-wal`).subarray(0, walEnd));
       });
       expect(inFile(layoutOf, killed)).to.deep.equal(layout);
       expect(stepsOfOpening(killed)).to.not.be.empty;
