@@ -191,6 +191,7 @@ export class Node implements NodeApi {
       coordinator,
       policy,
       clock: environment.clock,
+      logger,
       snapshots: this.#snapshots,
       routing: this.#data.routing,
       fills: this.#data.fills,

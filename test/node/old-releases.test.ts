@@ -129,3 +129,35 @@ describe('a node of a release before 1.2.0', () => {
     });
   }
 });
+
+describe('a node of 1.2.0, which states no table format', () => {
+  it('is told to upgrade when it needs a snapshot, asks at a slow pace, and joins once it is upgraded', async () => {
+    const requests = { areOld: true, count: 0 };
+    const cluster = new MemoryCluster(1, (node) => (request) => {
+      const { 'shiplog-table-format': _, ...headers } = request.headers;
+      if (request.target.startsWith('/snapshot')) requests.count += 1;
+      return handlerOf(node)(requests.areOld ? { ...request, headers } : request);
+    });
+    const a = cluster.machine('a');
+    const b = cluster.machine('b', { follow: a.url });
+    const logs = [a, b].map((machine) => {
+      const [info, warn] = [spy(), spy()];
+      machine.logger = { ...SILENT_LOGGER, info, warn };
+      return { info, warn };
+    });
+    await a.start();
+    await cluster.clock.until(a.put('key', 'value'));
+    await b.start();
+    await cluster.clock.advance(60_000);
+    for (const { info, warn } of logs) {
+      const told = warn.args.filter((line) => JSON.stringify(line).includes('upgrade that node first'));
+      expect(told).to.have.length(1);
+      expect(info.calledWith('made a snapshot')).to.equal(false);
+    }
+    expect(requests.count).to.be.within(2, 60);
+    requests.areOld = false;
+    await cluster.clock.untilTrue(() => b.node.report.health().ok);
+    expect(b.get('key')).to.equal('value');
+    await cluster.stopAll();
+  });
+});

@@ -18,7 +18,7 @@ import { OWN_LEVEL_HEADERS } from '../membership/stated-level.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
-import type { SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
+import { OWN_FORMAT_HEADERS, type SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
 import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
 import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
@@ -136,7 +136,7 @@ export class Bootstrap {
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
       // The log brings what the snapshot lacks.
-      headers: { ...OWN_LEVEL_HEADERS, ...ACCEPTS_STALE },
+      headers: { ...OWN_LEVEL_HEADERS, ...OWN_FORMAT_HEADERS, ...ACCEPTS_STALE },
       // Ask for a snapshot that reaches at least `salvagedAfterLsn`, the LSN up to which this node must keep
       // its operations. Installing an older snapshot would lose some of them.
       ...(own?.salvagedAfterLsn != null && {

@@ -6,6 +6,7 @@ import { type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
+import { TABLE_FORMAT } from '../sqlite/schema.ts';
 
 export interface SnapshotDescription extends LogPoint {
   readonly sizeBytes: number;
@@ -24,6 +25,16 @@ export const SNAPSHOT_CONTENT_TYPE = 'application/vnd.sqlite3';
  * `If-Match`.
  */
 export const UNDIGESTED = 'undigested';
+
+const FORMAT_HEADER = 'shiplog-table-format';
+
+/** A node that asks for a snapshot states the newest table format that it opens. */
+export const OWN_FORMAT_HEADERS = { [FORMAT_HEADER]: String(TABLE_FORMAT) } as const;
+
+/** Returns false if the node that sent these headers could not open this node's snapshots. */
+export function opensOwnFormat(headers: Readonly<Record<string, string>>): boolean {
+  return Number(headers[FORMAT_HEADER]) >= TABLE_FORMAT;
+}
 
 export function etagOf(sha256: string): string {
   return `"sha256-${sha256}"`;
