@@ -20,13 +20,15 @@ export async function untilReadable({ node, environment }: EmbeddedNode, timeout
   let previous = { doneBytes: 0, isUnusable: false };
   let unusableCount = 0;
   while (!node.report.health().ok) {
-    const { tasks, upstream } = node.report.status();
+    const { state, tasks, upstream } = node.report.status();
     const { doneBytes = 0, totalBytes } = tasks.at(-1) ?? {};
     const isDownloaded = doneBytes === totalBytes;
     const isUnusable = isDownloaded && upstream?.lastError != null;
-    // The node reports no progress while it verifies a downloaded snapshot, so that time is not limited.
+    // The node reports no progress while it verifies a downloaded snapshot, or opens and migrates it. So that
+    // time is not limited.
     const isVerifying = isDownloaded && !isUnusable;
-    if (doneBytes !== previous.doneBytes || isVerifying) progressAtMs = clock.monotonicMs();
+    const isOpening = state === 'bootstrapping' && tasks.length === 0;
+    if (doneBytes !== previous.doneBytes || isVerifying || isOpening) progressAtMs = clock.monotonicMs();
     if (isUnusable && !previous.isUnusable) unusableCount += 1;
     if (clock.monotonicMs() - progressAtMs > timeoutMs || unusableCount === UNUSABLE_SNAPSHOTS_MAX) {
       throw new ShiplogError('not-ready', node.report.health().reason);
