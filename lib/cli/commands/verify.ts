@@ -11,20 +11,22 @@ import { clientOf } from '../connection/node-client.ts';
 export function addVerifyCommand(program: Command, context: CommandContext): void {
   const verify = withAccessOptions(program.command('verify'));
   verify
-    .summary('check a data directory, or compare nodes')
+    .summary('check stored data, or compare nodes')
     .description(
       'With a directory, checks that the log and the table of a stopped node are intact and agree ' +
-        'with each other. With two or more URLs, compares the tables of running nodes at the same ' +
+        'with each other. With a file, checks that a backup is intact. ' +
+        'With two or more URLs, compares the tables of running nodes at the same ' +
         'log position, and makes each node check its rows for corruption. The nodes keep accepting ' +
         'writes meanwhile.',
     )
-    .argument('<dir-or-urls...>', 'one data directory, or the URLs of nodes')
+    .argument('<dir-or-urls...>', 'one data directory or backup file, or the URLs of nodes')
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `
 Examples:
   $ shiplog verify /var/lib/shiplog/primary
+  $ shiplog verify backup.shiplog
   $ shiplog verify http://127.0.0.1:4455 http://127.0.0.1:4466
 
 Exit code 5: the data is corrupt, or the nodes differ.
@@ -34,7 +36,11 @@ Exit code 9: nothing wrong was found, but not everything could be checked.`,
       const targets = named.flatMap((target) => (target.includes('://') ? urlsIn(target) : [target]));
       const isUrl = targets.map((target) => target.includes('://'));
       if (targets.length === 1 && isUrl[0] === false) {
-        // This import is lazy because it loads SQLite, which most commands don't need.
+        // These imports are lazy because they load SQLite, which most commands don't need.
+        if ((await context.environment.disk.describe(targets[0]!))?.kind === 'file') {
+          const { verifyBackupFile } = await import('../inspect/verify-backup.ts');
+          return verifyBackupFile(context, targets[0]!, options.json === true);
+        }
         const { verifyDataDirectory } = await import('../inspect/verify-directory.ts');
         return verifyDataDirectory(context, targets[0]!, options.json === true);
       }

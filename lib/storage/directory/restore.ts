@@ -45,8 +45,8 @@ export async function restoreDirectory(
   path: string,
   env: RestoreEnvironment,
 ): Promise<RestoredDirectory> {
-  await identifyBackup(snapshotPath);
   const { disk } = env.environment;
+  await identifyBackup(disk, snapshotPath);
   const { clusterId, lsn } = await restoreInto(path, env, (table) =>
     restoreSnapshot({ disk, snapshotPath, ...table }),
   );
@@ -61,7 +61,8 @@ export async function restoreDirectory(
  * another node that was restored from the same snapshot (see `RestoredPrimary`).
  *
  * A restore that fails or is killed leaves a mark. No node starts on a directory with that mark, where it
- * would found an empty cluster. The next restore begins anew. A backup that is refused leaves no mark.
+ * would found an empty cluster. The next restore begins anew. A backup that is refused leaves neither a
+ * mark nor a new directory.
  * @param writeTable writes the database, syncs it and closes it.
  * @throws ShiplogError `data-directory-invalid` if the directory holds data.
  */
@@ -72,6 +73,7 @@ export async function restoreInto<State extends RestoredState>(
 ): Promise<State> {
   const { disk, random } = environment;
   const newNodeId = (): string => randomId(random);
+  const isNew = !(await disk.exists(path));
   const directory = await DataDirectory.open({ disk, logger, path, newNodeId, isForRestore: true });
   try {
     if (directory.current !== undefined || directory.identity.role !== null) {
@@ -88,7 +90,13 @@ export async function restoreInto<State extends RestoredState>(
     const state = await writeTable({ databasePath: generation.databasePath, clusterId }).catch(
       async (error: unknown) => {
         await disk.remove(generation.directory);
-        if (!wasMarked && isShiplogError(error, 'data-directory-invalid')) await disk.remove(markPath);
+        if (!wasMarked && isShiplogError(error, 'data-directory-invalid')) {
+          await disk.remove(markPath);
+          if (isNew) {
+            await disk.remove(`${path}/lock`);
+            await disk.removeIfEmpty(path);
+          }
+        }
         throw error;
       },
     );

@@ -6,6 +6,7 @@ import { isId } from '../../base/id.ts';
 import { MIB } from '../../base/limits.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import { type AppliedRecord, stateOf } from '../sqlite/applied-record.ts';
+import { TrailerCheck, pageBytesIn, removeTrailer } from '../sqlite/snapshot-trailer.ts';
 import { StoreThread } from '../sqlite/store-thread.ts';
 import type { AppliedState } from '../table/store.ts';
 
@@ -21,7 +22,7 @@ export class SnapshotVerifier {
   readonly #thread = new StoreThread('install');
 
   /**
-   * Checks every page of a snapshot file. Also checks that the key index matches the rows.
+   * Removes the trailer of a snapshot file, and checks every page. Also checks that the key index matches the rows.
    * @param expected what the sender announced. The caller must then have verified the download's SHA-256, which
    * proves that the file is as the sender made it. So the slow check of the key index is skipped, and so is that of
    * the pages if the sender has made it.
@@ -30,6 +31,7 @@ export class SnapshotVerifier {
    * differs from `expected`.
    */
   async verify(path: string, expected?: ExpectedSnapshot): Promise<AppliedState> {
+    await removeTrailer(path);
     const check = expected === undefined ? 'all' : expected.isScanned === true ? 'schema' : 'pages';
     const state = stateOf(await this.#thread.call('verifyFile', { path, check }));
     if (expected !== undefined) assertExpected(path, state, expected);
@@ -67,13 +69,41 @@ export interface RestoreSnapshotOptions {
 }
 
 /**
- * Checks that a file is a backup that this release can read. `restoreSnapshot` checks its pages.
+ * Checks that a file is a backup that this release can read. `restoreSnapshot` checks its content.
  * @throws ShiplogError `data-directory-invalid`.
  */
-export async function identifyBackup(path: string): Promise<void> {
+export async function identifyBackup(disk: Disk, path: string): Promise<void> {
   const thread = new StoreThread('install');
   try {
     await thread.call('identifyFile', { path });
+  } catch (error) {
+    // A flipped bit can make a backup look like a foreign file, or like one of a newer release.
+    const entry = await disk.describe(path);
+    if (entry?.kind === 'file' && pageBytesIn(entry.sizeBytes) < entry.sizeBytes) {
+      await readBackup(disk, path);
+    }
+    throw error;
+  } finally {
+    await thread.close();
+  }
+}
+
+/**
+ * Makes all checks of a restore, without a copy.
+ * @throws ShiplogError `data-directory-invalid`.
+ */
+export async function verifyBackup(
+  disk: Disk,
+  path: string,
+): Promise<{ readonly state: AppliedState; readonly hasChecksum: boolean }> {
+  await identifyBackup(disk, path);
+  const { hasTrailer } = await readBackup(disk, path);
+  const thread = new StoreThread('install');
+  try {
+    return {
+      state: stateOf(await thread.call('verifyFile', { path, check: 'all' })),
+      hasChecksum: hasTrailer,
+    };
   } finally {
     await thread.close();
   }
@@ -96,10 +126,10 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   const temporary = `${databasePath}.part`;
   // Remove the files of an earlier attempt: SQLite would replay a left-over journal into the new copy.
   for (const suffix of ['', '-journal', '-wal', '-shm']) await disk.remove(temporary + suffix);
-  await copyFile(disk, snapshotPath, temporary);
+  await writeFile(disk, temporary, (write) => readBackup(disk, snapshotPath, write));
   // If the backup is the database of a killed node, its -wal file holds the last transactions.
   if (await disk.exists(`${snapshotPath}-wal`)) {
-    await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
+    await writeFile(disk, `${temporary}-wal`, (write) => readFile(disk, `${snapshotPath}-wal`, write));
   }
   const state = stateOf(await adopt(temporary, options));
   await disk.rename(temporary, databasePath);
@@ -126,23 +156,50 @@ async function adopt(
   }
 }
 
-async function copyFile(disk: Disk, from: string, to: string): Promise<void> {
-  const source = await disk.open(from, { mode: 'read' });
+/** Takes the next bytes of a file. They are valid only until it resolves. */
+type Consumer = (piece: Buffer) => Promise<void>;
+
+/**
+ * Reads a backup once, for both its check and its copy.
+ * @throws ShiplogError `data-directory-invalid` if the file has changed since it was saved.
+ */
+async function readBackup(disk: Disk, path: string, onPages?: Consumer): Promise<TrailerCheck> {
+  const entry = await disk.describe(path);
+  const check = new TrailerCheck(path, entry?.kind === 'file' ? entry.sizeBytes : 0);
+  await readFile(disk, path, async (piece) => {
+    const pages = check.take(piece);
+    await onPages?.(pages);
+  });
+  check.finish();
+  return check;
+}
+
+async function readFile(disk: Disk, path: string, consume: Consumer): Promise<void> {
+  const file = await disk.open(path, { mode: 'read' });
   try {
-    const target = await disk.open(to, { mode: 'create' });
-    try {
-      const piece = Buffer.allocUnsafe(MIB);
-      for (let offset = 0; ;) {
-        const count = await source.readAt(offset, piece);
-        if (count === 0) break;
-        await writeFully(target, offset, piece.subarray(0, count));
-        offset += count;
-      }
-      await target.sync();
-    } finally {
-      await target.close();
+    const piece = Buffer.allocUnsafe(MIB);
+    for (let offset = 0, count; (count = await file.readAt(offset, piece)) > 0; offset += count) {
+      await consume(piece.subarray(0, count));
     }
   } finally {
-    await source.close();
+    await file.close();
+  }
+}
+
+async function writeFile(
+  disk: Disk,
+  path: string,
+  fill: (write: Consumer) => Promise<unknown>,
+): Promise<void> {
+  const file = await disk.open(path, { mode: 'create' });
+  try {
+    let offset = 0;
+    await fill(async (piece) => {
+      await writeFully(file, offset, piece);
+      offset += piece.length;
+    });
+    await file.sync();
+  } finally {
+    await file.close();
   }
 }

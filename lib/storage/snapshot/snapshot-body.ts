@@ -12,6 +12,8 @@ export interface SnapshotBodyOptions {
   readonly file: DiskFile;
   readonly fromByte: number;
   readonly endByte: number;
+  /** Resolves once the file has its last bytes, which are a checksum of the others. */
+  readonly written: Promise<unknown>;
   readonly clock: Clock;
   readonly signal: AbortSignal | undefined;
   /** Is called once, when the body no longer needs the file. `complete` is true if every byte was read. */
@@ -26,6 +28,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
   #lastPulledMs: number;
   #cut = false;
   #released = false;
+  #isWritten = false;
   /** Resolves when the read in progress, if any, has finished. */
   #reading: Promise<unknown> = Promise.resolve();
   readonly #onAbort = (): void => void this.#release();
@@ -67,12 +70,17 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
     const reading = this.#options.file.readAt(this.#offset, piece);
     this.#reading = reading.catch(() => {});
     const got = await reading;
-    if (got < count) {
-      throw new TransportError(`the snapshot ends at byte ${this.#offset + got}`, { mayHaveArrived: true });
+    if (got === 0) {
+      if (this.#isWritten) {
+        throw new TransportError(`the snapshot ends at byte ${this.#offset}`, { mayHaveArrived: true });
+      }
+      await this.#options.written;
+      this.#isWritten = true;
+      return await this.next();
     }
     this.#offset += got;
     this.#meter.add(got);
-    return { done: false, value: piece };
+    return { done: false, value: piece.subarray(0, got) };
   }
 
   async return(): Promise<IteratorResult<Uint8Array>> {

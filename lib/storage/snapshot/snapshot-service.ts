@@ -1,5 +1,5 @@
 /**
- * Serves `GET /snapshot`: the whole table at one position, as a plain SQLite file.
+ * Serves `GET /snapshot`: the whole table at one position, as a SQLite file that ends with its checksum.
  *
  * Requests share files. A request that arrives during an export or shortly after it gets that export's file.
  *
@@ -372,6 +372,7 @@ export class SnapshotService {
       file: opened,
       fromByte,
       endByte,
+      written: file.digested,
       clock,
       signal,
       onReleased: (complete) => {

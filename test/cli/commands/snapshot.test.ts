@@ -3,11 +3,23 @@ import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
-import { chown, mkdir, mkdtemp, readFile, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import {
+  chown,
+  copyFile,
+  mkdir,
+  mkdtemp,
+  readFile,
+  readdir,
+  rm,
+  stat,
+  utimes,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
+import { appendTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { eventually } from '../../support/cluster.ts';
@@ -259,6 +271,7 @@ describe('shiplog snapshot restore', () => {
     try {
       const [backup, restored] = [join(directory, 'backup.sqlite'), join(directory, 'Application Support')];
       createSqliteDatabase(backup, { clusterId: 'c'.repeat(32) });
+      appendTrailer(backup);
       const { stdout, stderr } = await shiplog(['snapshot', 'restore', backup, restored]);
       expect(stdout + stderr).to.include(`shiplog serve --data-dir '${restored}'`);
     } finally {
@@ -272,6 +285,7 @@ describe('shiplog snapshot restore', () => {
     try {
       const backup = join(directory, 'backup.sqlite');
       createSqliteDatabase(backup, { clusterId: 'c'.repeat(32) });
+      appendTrailer(backup);
       const restored = join(directory, 'restored');
       await mkdir(restored);
       await chown(restored, 12_345, 12_346);
@@ -282,6 +296,31 @@ describe('shiplog snapshot restore', () => {
       for (const path of paths) {
         expect(await stat(join(restored, path)), path).to.include({ uid: 12_345, gid: 12_346 });
       }
+    } finally {
+      await rm(directory, { recursive: true });
+    }
+  });
+});
+
+describe('shiplog verify FILE', () => {
+  it('tells an intact backup from a changed one, and from one without a checksum (slow)', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'shiplog-verify-'));
+    try {
+      const backup = join(directory, 'backup.sqlite');
+      await copyFile(join(import.meta.dirname, '../../fixtures/v1.2/paged/snapshot.sqlite'), backup);
+      const older = await shiplog(['verify', backup]);
+      expect(older).to.include({ code: 9 }).with.property('stderr').that.includes('has no checksum');
+
+      appendTrailer(backup);
+      const intact = await shiplog(['verify', backup, '--json']);
+      expect(intact.code, intact.stderr).to.equal(0);
+      expect(JSON.parse(intact.stdout)).to.include({ isSound: true, hasChecksum: true });
+
+      await writeFile(backup, (await readFile(backup, 'latin1')).replace('value 7', 'value 6'), 'latin1');
+      const changed = await shiplog(['verify', backup, '--json']);
+      expect(changed).to.include({ code: 5 }).with.property('stderr').that.includes('has changed');
+      expect(JSON.parse(changed.stdout)).to.include({ isSound: false });
+      expect(await readdir(directory)).to.deep.equal(['backup.sqlite']);
     } finally {
       await rm(directory, { recursive: true });
     }

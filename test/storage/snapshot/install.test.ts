@@ -5,6 +5,7 @@ import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { restoreSnapshot } from '../../../lib/storage/snapshot/install.ts';
+import { TRAILER_BYTES } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { SnapshotFile } from '../../../lib/storage/table/store.ts';
 import {
@@ -28,6 +29,7 @@ describe('installing a snapshot', () => {
   before(async () => {
     fixture = await SnapshotFixture.create();
     snapshot = await fixture.store.exportSnapshot(join(fixture.directory, 'good.sqlite'));
+    await snapshot.sha256;
   });
 
   beforeEach(() => {
@@ -51,6 +53,11 @@ describe('installing a snapshot', () => {
     const state = await verifySnapshot(path, snapshot);
     expect(state).to.include({ lsn: 1001, chain: fixture.log.chain, clusterId: TEST_CLUSTER_ID });
     expect(state.history.epochs).to.deep.equal(fixture.log.history.epochs);
+  });
+
+  it('leaves no trailer in the table', async () => {
+    await verifySnapshot(path, snapshot);
+    expect(readFileSync(path).equals(readFileSync(snapshot.path).subarray(0, -TRAILER_BYTES))).to.equal(true);
   });
 
   it('refuses a good file that is another one than was announced', async () => {
@@ -81,7 +88,7 @@ describe('installing a snapshot', () => {
 
   it('refuses a file with a damaged page', async () => {
     const content = readFileSync(path);
-    const pageCount = content.length / 4096;
+    const pageCount = Math.floor(content.length / 4096);
     // Each tree page begins with its kind; the last pages may be free of structure, so take those at the
     // front.
     for (const page of [1, 2, 3, Math.floor(pageCount / 2)]) {
@@ -94,7 +101,7 @@ describe('installing a snapshot', () => {
 
   it('checks the pages of a download unless its sender has, as the headers say', async () => {
     const content = readFileSync(path);
-    content[content.length - 4096]! ^= 0xff;
+    content[content.length - TRAILER_BYTES - 4096]! ^= 0xff;
     writeFileSync(path, content);
     const announced = (isScanned: boolean): SnapshotDescription =>
       readSnapshotHeaders(snapshotHeaders({ ...snapshot, isScanned }, '"etag"'), content.length);
@@ -151,6 +158,7 @@ describe('installing a snapshot', () => {
     });
     expect(state).to.include({ clusterId: NEW_CLUSTER_ID, lsn: 1001, chain: fixture.log.chain });
     expect(readFileSync(path).equals(before)).to.equal(true);
+    expect(readFileSync(databasePath)).to.have.length(before.length - TRAILER_BYTES);
     expect(readdirSync(fixture.directory).filter((name) => name.startsWith('restored'))).to.deep.equal([
       'restored.sqlite',
     ]);
@@ -175,6 +183,7 @@ describe('installing a snapshot', () => {
       join(fixture.directory, 'from-killed.sqlite'),
     ];
     copyFileSync(snapshot.path, killed);
+    await verifySnapshot(killed);
     const store = await SqliteStore.open({ path: killed });
     const { lsn, chain } = store.applied;
     await store.apply([
@@ -203,6 +212,7 @@ describe('installing a snapshot', () => {
   });
 
   it('restores a copy of a live database in WAL mode, too', async () => {
+    await verifySnapshot(path);
     const database = new SqliteDatabase(path);
     database.pragma('journal_mode = WAL');
     database.close();

@@ -9,6 +9,7 @@ import {
   SnapshotService,
   type SnapshotServiceOptions,
 } from '../../../lib/storage/snapshot/snapshot-service.ts';
+import { appendTrailer, removeTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { AppliedState, SnapshotFile, Store } from '../../../lib/storage/table/store.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -75,7 +76,23 @@ export class SnapshotFixture {
       sizeBytes: () => store.sizeBytes(),
       exportSnapshot: async (path: string) => {
         const file = await store.exportSnapshot(path);
+        await file.sha256;
         return { ...file, sha256: until.then(() => file.sha256) };
+      },
+    };
+    return this.newService({ store: () => late as unknown as Store });
+  }
+
+  /** A service whose files get their trailers when the test says so. */
+  newServiceWithLateTrailers(until: Promise<void>): SnapshotService {
+    const { store } = this;
+    const late = {
+      sizeBytes: () => store.sizeBytes(),
+      exportSnapshot: async (path: string) => {
+        const file = await store.exportSnapshot(path);
+        await file.sha256;
+        await removeTrailer(path);
+        return { ...file, sha256: until.then(() => appendTrailer(path)) };
       },
     };
     return this.newService({ store: () => late as unknown as Store });

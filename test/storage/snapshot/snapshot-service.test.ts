@@ -10,6 +10,7 @@ import { testEpoch } from '../../support/log-writer.ts';
 import { digestOf } from '../../support/memory-store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { rejection, TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
+import { settled } from '../../support/until.ts';
 import { SnapshotFixture, verifySnapshot } from './snapshot-fixture.ts';
 
 const BYTES_MAX = 64 * 1024 * 1024;
@@ -79,6 +80,36 @@ describe('SnapshotService', () => {
     expect((await ask('HEAD', { prefer: 'undigested' })).headers['etag']).to.match(/^"sha256-/);
     await service.close();
   });
+
+  for (const isMade of [true, false]) {
+    it(`sends the pages at once, and then ${isMade ? 'waits for' : 'fails without'} the trailer`, async () => {
+      const { promise, resolve, reject } = Promise.withResolvers<void>();
+      const service = fixture.newServiceWithLateTrailers(promise);
+      const { headers, body } = await service.serve({
+        method: 'GET',
+        target: '/snapshot',
+        headers: { prefer: 'undigested' },
+      });
+      const chunks = body[Symbol.asyncIterator]();
+      const hash = createHash('sha256');
+      for (let leftBytes = Number(headers['content-length']) - 64; leftBytes > 0;) {
+        const chunk = (await chunks.next()).value as Uint8Array;
+        hash.update(chunk);
+        leftBytes -= chunk.length;
+      }
+      const last = chunks.next();
+      if (isMade) {
+        await settled();
+        resolve();
+        expect(String((await last).value)).to.equal(hash.digest('hex'));
+        expect((await chunks.next()).done).to.equal(true);
+      } else {
+        reject(new Error('the disk can not read it'));
+        expect(await rejection(last)).to.match(/the disk can not read it|the snapshot was removed/);
+      }
+      await service.close();
+    });
+  }
 
   it('removes a file of which no digest can be made (slow)', async () => {
     const { promise, reject } = Promise.withResolvers<void>();

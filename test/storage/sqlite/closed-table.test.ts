@@ -5,6 +5,7 @@ import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { readCurrent } from '../../../lib/storage/directory/data-directory.ts';
 import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { appendTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { isAsClosed, markOfClosedTable } from '../../../lib/storage/sqlite/closed-table.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
@@ -33,6 +34,7 @@ describe('the mark of a closed table', () => {
   it('is noted of a restored table, which may be copied to another machine before it is used', async () => {
     const [backup, restored] = [join(directory.path, 'backup'), join(directory.path, 'restored')];
     createSqliteDatabase(backup, { clusterId: 'c'.repeat(32) });
+    appendTrailer(backup);
     const environment = createRealEnvironment();
     await restoreDirectory(backup, restored, { environment, logger: SILENT_LOGGER });
     const { generation } = (await readCurrent(environment.disk, restored))!;

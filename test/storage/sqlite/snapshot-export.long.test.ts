@@ -8,10 +8,10 @@ import { MIB } from '../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { RealRandom } from '../../../lib/env/real-random.ts';
-import { RESTORE_MARK_FILE } from '../../../lib/storage/directory/data-directory.ts';
 import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
 import { scanFile } from '../../../lib/storage/sqlite/scan/file-scan.ts';
 import { PAGE_COPY_BYTES_MIN } from '../../../lib/storage/sqlite/snapshot-export.ts';
+import { TRAILER_BYTES, appendTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { encodeOperations } from '../../../lib/protocol/operation-codec.ts';
 import { put } from '../../support/log-writer.ts';
@@ -165,13 +165,15 @@ describe('the snapshot of a large table', function () {
   it('is refused by a restore if a key differs from its index entry, and the directory stays usable', async () => {
     await exportCopy();
     const sound = readFileSync(copy, 'latin1');
-    writeFileSync(copy, sound.replace(/([0-9a-f]{32})keptkept/, '$1kepTkept'), 'latin1');
+    const pages = sound.slice(0, -TRAILER_BYTES);
+    writeFileSync(copy, pages.replace(/([0-9a-f]{32})keptkept/, '$1kepTkept'), 'latin1');
+    appendTrailer(copy);
     const restored = join(directory, 'restored');
     const env = { environment: { disk: new RealDisk(), random: new RealRandom() }, logger: SILENT_LOGGER };
     expect(await restoreDirectory(copy, restored, env).catch(messageOf)).to.match(
       /copy\.sqlite is damaged: .*index/,
     );
-    expect(readdirSync(restored)).to.not.include(RESTORE_MARK_FILE);
+    expect(readdirSync(directory)).to.not.include('restored');
     writeFileSync(copy, sound, 'latin1');
     expect(await restoreDirectory(copy, restored, env)).to.include({ lsn: 50_000 });
   });

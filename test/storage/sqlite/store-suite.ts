@@ -159,7 +159,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         removedThroughLsn: 1,
       });
       expect(keptIn(store)).to.deep.equal([text.value, undefined]);
-      const copy = await fixture.openSnapshot((await store.exportSnapshot(fixture.newPath())).path);
+      const { path, sha256 } = await store.exportSnapshot(fixture.newPath());
+      await sha256;
+      const copy = await fixture.openSnapshot(path);
       const found = keptIn(copy);
       await copy.close();
       expect(found).to.deep.equal([undefined, undefined]);
@@ -191,7 +193,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await listed({ pages: 'only', detail: 'position' })).to.deep.equal([...pages, true]);
       expect(await store.scan('countKeys', whole)).to.include({ count: 4 });
       expect(await store.scan('countKeys', { ...whole, pages: undefined })).to.include({ count: 13 });
-      const copy = await fixture.openSnapshot((await store.exportSnapshot(fixture.newPath())).path);
+      const { path, sha256 } = await store.exportSnapshot(fixture.newPath());
+      await sha256;
+      const copy = await fixture.openSnapshot(path);
       const found = copy.hasHadPages;
       await copy.close();
       expect(found).to.equal(true);
@@ -434,6 +438,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         ]);
       }
       const file = await exporting;
+      await file.sha256;
       const copy = await fixture.openSnapshot(path);
       try {
         expect((await copy.beginDigest().digest).sha256).to.equal(digestOf(log.fold(file.lsn)).sha256);

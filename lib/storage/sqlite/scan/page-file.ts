@@ -3,6 +3,7 @@
  * parent of each page. The map takes every 820th page, and describes the pages up to the next such page.
  */
 import { fstatSync, readSync, writeSync } from 'node:fs';
+import { pageBytesIn } from '../snapshot-trailer.ts';
 import { ensure } from './unexpected-content.ts';
 
 export const PAGE_BYTES = 4096;
@@ -30,7 +31,7 @@ export class PageFile {
 
   constructor(descriptor: number) {
     this.#descriptor = descriptor;
-    this.pageCount = fstatSync(descriptor).size / PAGE_BYTES;
+    this.pageCount = pageBytesIn(fstatSync(descriptor).size) / PAGE_BYTES;
     ensure(Number.isInteger(this.pageCount));
   }
 
