@@ -5,7 +5,6 @@ import { isPageKey } from '../../lib/protocol/pages.ts';
 import { isSequence } from '../../lib/protocol/queue-warning.ts';
 import type { StoredRow } from '../../lib/protocol/row.ts';
 import { evictionSliceOf } from '../../lib/storage/table/eviction-slice.ts';
-import { EXPIRY_BUCKET_MS } from '../../lib/storage/table/expiry-schedule.ts';
 import type { Scans } from '../../lib/storage/table/scans.ts';
 import { type SizedRow, usageSliceOf } from '../../lib/storage/table/usage-slice.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
@@ -55,10 +54,8 @@ export function scansOf(lsn: number, rows: Rows): Scans {
         keys.length > limit ? { fromRowId: rowIdOf(keys[limit]!), throughRowId: 2 ** 48 } : undefined;
       return { lsn, keys: keys.slice(0, limit), next };
     },
-    bucketSlice: ({ lastBucket }) => {
-      const due = [...rows].filter(
-        ([, row]) => (row.expiresAtMs ?? Infinity) < (lastBucket + 1) * EXPIRY_BUCKET_MS,
-      );
+    deadlineSlice: ({ beforeMs }) => {
+      const due = [...rows].filter(([, row]) => (row.expiresAtMs ?? Infinity) < beforeMs);
       return { deadlines: due.flatMap(([key, row]) => [row.expiresAtMs!, rowIdOf(key)]), next: undefined };
     },
     dueRows: ({ rowIds, untilMs }) =>

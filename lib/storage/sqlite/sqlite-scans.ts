@@ -2,7 +2,7 @@
 import type { Database } from 'better-sqlite3';
 import type { ScanName, ScanRequest, ScanResult } from '../table/scans.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
-import { readBucketSlice, readDueRows } from './expiry-reads.ts';
+import { readDeadlineSlice, readDueRows } from './expiry-reads.ts';
 import { type SentKeyPage, countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { receivedRow } from './row-columns.ts';
 import { readKeysOfRows, readRowIds, readStoredKeys } from './row-order-reads.ts';
@@ -22,7 +22,7 @@ const SCANS: {
   rowIds: readRowIds,
   keysOfRows: readKeysOfRows,
   storedKeys: readStoredKeys,
-  bucketSlice: readBucketSlice,
+  deadlineSlice: readDeadlineSlice,
   dueRows: readDueRows,
 };
 

@@ -11,7 +11,8 @@
  *   7        `renewed`
  *   8        `kv_marked`, with the first page
  *   13       `kv_by_expiry_bucket` in place of `kv_by_deadline`. A node that lacked the space kept the old index.
- *   14       a checksum in the column `digest`, which had only a 1 for a binary value
+ *   14       a checksum in the column `digest`, which had only a 1 for a binary value, and
+ *            `expiry_blocks` in place of either index
  *
  * A file of any format lacks auto-vacuum if release 0.5 or earlier created it.
  *
@@ -19,30 +20,43 @@
  * that wrote the file still opens it, and the next migration goes on with the unfinished step.
  */
 import type { Database } from 'better-sqlite3';
+import { isUtf8 } from 'node:buffer';
 import { rmSync } from 'node:fs';
 import { DiskFullError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
 import type { Value } from '../../protocol/value.ts';
+import { ExpiryBlocks } from './expiry-blocks.ts';
 import { checksumOfRow } from './row-checksum.ts';
-import { VALUE_FIELD } from './row-columns.ts';
+import { BYTES_FIELD } from './row-columns.ts';
 import { SCHEMA, TABLE_FORMAT, hasObject, tableBytesOf } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 
 export const DEADLINE_INDEX_NAME = 'kv_by_deadline';
 const DEADLINE_INDEX = `CREATE INDEX ${DEADLINE_INDEX_NAME} ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL`;
 
+export const BUCKET_INDEX_NAME = 'kv_by_expiry_bucket';
+export const BUCKET_BITS = 20;
+const BUCKET_INDEX = `CREATE INDEX ${BUCKET_INDEX_NAME} ON kv(expires_at_ms >> ${BUCKET_BITS}, lsn, expires_at_ms) WHERE expires_at_ms IS NOT NULL`;
+
 /** The first format of each object that format 1 lacks. */
 const FIRST_FORMAT: Readonly<Record<string, number>> = {
-  kv_by_expiry_bucket: 2,
   answers: 3,
   renewed: 7,
   renewed_by_id: 7,
   renewed_by_lsn: 7,
+  expiry_blocks: 14,
+  expiry_blocks_by_time: 14,
 };
 
-/** An entry of the new index has at most 32 bytes. It goes to the sort's file, the WAL and the database file. */
-const BYTES_PER_EXPIRING_ROW = 3 * 32;
+/**
+ * Every row goes through the WAL. A full page splits when its rows grow, which adds up to this share of the table
+ * to both the WAL and the database file.
+ */
+const GROWTH_SHARE = 0.25;
+/** SQLite keeps a copy of the pages that a statement changes, so each one takes only a slice of the rows. */
+const SLICE_ROWS_MAX = 512;
+const SLICE_BYTES_MAX = 8 * MIB;
 /** SQLite also rewrites its lists of free pages and its pointer maps, and each page in the WAL has a header. */
 const OVERHEAD_SHARE = 0.01;
 const SPARE_BYTES = MIB;
@@ -64,9 +78,9 @@ const STEPS: readonly Step[] = [
     run: rewriteWithAutoVacuum,
   },
   {
-    what: 'adding checksums, and indexing the expiry times',
+    what: 'adding a checksum to each row',
     isNeeded: (database) => formatOf(database) < TABLE_FORMAT,
-    neededBytes: (database) => tableBytesOf(database) + BYTES_PER_EXPIRING_ROW * countExpiringRows(database),
+    neededBytes: (database) => Math.ceil((1 + 2 * GROWTH_SHARE) * tableBytesOf(database)),
     run: (database) => database.transaction(completeSchema).immediate(database),
   },
 ];
@@ -81,8 +95,10 @@ export function schemaOfFormat(database: Database): Map<string, string> {
   const schema = new Map<string, string>(
     Object.entries(SCHEMA).filter(([name]) => format >= (FIRST_FORMAT[name] ?? 1)),
   );
-  const hasOldIndex = format < 13 || hasObject(database, DEADLINE_INDEX_NAME);
-  if (hasOldIndex && schema.delete('kv_by_expiry_bucket')) schema.set(DEADLINE_INDEX_NAME, DEADLINE_INDEX);
+  if (format < 2 || format >= 14) return schema;
+  if (format < 13 || hasObject(database, DEADLINE_INDEX_NAME))
+    schema.set(DEADLINE_INDEX_NAME, DEADLINE_INDEX);
+  else schema.set(BUCKET_INDEX_NAME, BUCKET_INDEX);
   return schema;
 }
 
@@ -96,7 +112,6 @@ export function migrateTable(database: Database, onStep: (what: string) => void)
   rmSync(`${database.name}-next`, { force: true });
   const steps = STEPS.filter((step) => step.isNeeded(database));
   if (steps.length === 0) return;
-  onStep('measuring the space that it needs');
   const tableBytes = tableBytesOf(database);
   const stepBytes = Math.max(...steps.map((step) => step.neededBytes(database)));
   // A killed node's pages may be only in the WAL, and need room in the database file too.
@@ -104,11 +119,11 @@ export function migrateTable(database: Database, onStep: (what: string) => void)
   const neededBytes = stepBytes + growthBytes + Math.ceil(OVERHEAD_SHARE * tableBytes) + SPARE_BYTES;
   const freeBytes = freeBytesBeside(database.name);
   if (freeBytes < neededBytes) throw noRoom(neededBytes, `the data's disk has ${freeBytes}`);
-  // A sort or a copy of the table may not fit into memory.
-  database.pragma('temp_store = FILE');
+  // The temporary directory may be small, or count as memory.
+  database.pragma('temp_store = MEMORY');
   try {
     for (const [index, step] of steps.entries()) {
-      onStep(`${step.what} (step ${index + 1} of ${steps.length})`);
+      onStep(`${step.what} (step ${index + 1} of ${steps.length}, about ${tableBytes} bytes to write)`);
       step.run(database);
     }
   } catch (error) {
@@ -116,39 +131,93 @@ export function migrateTable(database: Database, onStep: (what: string) => void)
     const places = "the data's disk or the temporary directory (TMPDIR)";
     throw noRoom(neededBytes, `${places} did not take them (${messageOf(error)})`);
   }
+  onStep("copying SQLite's WAL into the table");
+  try {
+    database.pragma('wal_checkpoint(TRUNCATE)');
+  } catch (error) {
+    // The migration has committed. The node starts as after a kill on a full disk.
+    if (sqliteCodeOf(error, database.name) !== 'SQLITE_FULL') throw error;
+  }
 }
 
 function rewriteWithAutoVacuum(database: Database): void {
   database.pragma('auto_vacuum = FULL');
+  // The copy of the table may not fit into memory.
+  database.pragma('temp_store = FILE');
   database.exec('VACUUM');
+  database.pragma('temp_store = MEMORY');
   // The next step needs the WAL's space.
   database.pragma('wal_checkpoint(TRUNCATE)');
 }
 
-function countExpiringRows(database: Database): number {
-  if (!hasObject(database, DEADLINE_INDEX_NAME)) return 0;
-  const sql = `SELECT count(*) FROM kv INDEXED BY ${DEADLINE_INDEX_NAME} WHERE expires_at_ms IS NOT NULL`;
-  return database.prepare<[], number>(sql).pluck().get()!;
-}
-
 function completeSchema(database: Database): void {
-  if (hasObject(database, DEADLINE_INDEX_NAME)) {
-    // The old index frees more pages than the new one takes. The writer releases those later, a few at a time.
+  for (const name of [DEADLINE_INDEX_NAME, BUCKET_INDEX_NAME]) {
+    if (!hasObject(database, name)) continue;
+    // The growing rows may not take all pages of the old index. The writer releases the rest later, a few at a time.
     database.pragma('auto_vacuum = INCREMENTAL');
-    database.exec(`DROP INDEX ${DEADLINE_INDEX_NAME}`);
+    database.exec(`DROP INDEX ${name}`);
   }
-  addChecksums(database);
   for (const [name, sql] of Object.entries(SCHEMA)) {
     if (!hasObject(database, name)) database.exec(sql);
   }
+  migrateRows(database);
   database.pragma(`user_version = ${TABLE_FORMAT}`);
 }
 
-function addChecksums(database: Database): void {
-  database.function('checksum', (key: string, value: Value, lsn: number, expiresAtMs: number | null) =>
-    checksumOfRow({ key, value, lsn, expiresAtMs }),
+/**
+ * Adds the checksums and the expiry blocks, in one pass. A row that no release can have written gets no checksum, and
+ * so counts as damaged: one with a column of the wrong type, or with text that is not UTF-8.
+ */
+function migrateRows(database: Database): void {
+  const blocks = new ExpiryBlocks(database);
+  const deadlines: number[] = [];
+  const suspectRowIds: number[] = [];
+  database.function(
+    'checksum',
+    (rowId: number, key: string, value: Value, lsn: number, expiresAtMs: number | null) => {
+      if (expiresAtMs !== null) deadlines.push(expiresAtMs, rowId);
+      // Invalid bytes arrive as replacement characters.
+      const isSuspect = key.includes('\ufffd') || (typeof value === 'string' && value.includes('\ufffd'));
+      if (isSuspect) suspectRowIds.push(rowId);
+      return checksumOfRow({ key, value, lsn, expiresAtMs });
+    },
   );
-  database.exec(`UPDATE OR FAIL kv SET digest = checksum(key, ${VALUE_FIELD}, lsn, expires_at_ms)`);
+  database.function('is_utf8', (bytes: Buffer) => Number(isUtf8(bytes)));
+  const update = database.prepare(
+    `UPDATE kv SET digest =
+      checksum(rowid, key, CASE WHEN digest IS NULL THEN value ELSE CAST(value AS BLOB) END, lsn, expires_at_ms)
+    WHERE rowid > ? AND rowid <= ? AND typeof(key) = 'text' AND typeof(value) = 'text'
+      AND typeof(lsn) = 'integer' AND typeof(expires_at_ms) IN ('integer', 'null')`,
+  );
+  const revoke = database.prepare(
+    `UPDATE kv SET digest = NULL
+    WHERE rowid = ? AND NOT (is_utf8(CAST(key AS BLOB)) AND (digest & 1 OR is_utf8(CAST(value AS BLOB))))`,
+  );
+  for (const slice of slicesOf(database)) {
+    update.run(slice);
+    for (const rowId of suspectRowIds.splice(0)) revoke.run(rowId);
+    blocks.lower(deadlines.splice(0));
+  }
+}
+
+function* slicesOf(database: Database): Generator<[afterRowId: number, throughRowId: number], void> {
+  const measure = database
+    .prepare<[number, number], [throughRowId: number | null, bytes: number]>(
+      `SELECT max(id), total(bytes)
+      FROM (SELECT rowid AS id, ${BYTES_FIELD} AS bytes FROM kv WHERE rowid > ? ORDER BY rowid LIMIT ?)`,
+    )
+    .raw();
+  for (let afterRowId = -Infinity, rowCount = SLICE_ROWS_MAX; ;) {
+    const [throughRowId, bytes] = measure.get(afterRowId, rowCount)!;
+    if (throughRowId === null) return;
+    if (bytes > SLICE_BYTES_MAX && rowCount > 1) {
+      rowCount /= 2;
+      continue;
+    }
+    yield [afterRowId, throughRowId];
+    afterRowId = throughRowId;
+    rowCount = Math.min(2 * rowCount, SLICE_ROWS_MAX);
+  }
 }
 
 function noRoom(neededBytes: number, shortage: string): DiskFullError {

@@ -1,9 +1,9 @@
 /**
- * Finds the expired keys of a table whose index is sorted only by buckets of expiry times.
+ * Finds the expired keys of a table that has no index of its rows' expiry times (see sqlite/expiry-blocks.ts).
  *
  * A heap in memory orders the rows that expire soon. The invariant is that every row that expires before the
  * *horizon* has an entry there. Two sources keep it:
- * - Shortly before the horizon, a scan of the index adds the next bucket, and moves the horizon to its end.
+ * - Shortly before the horizon, a scan adds the rows of the next span of time, and moves the horizon to its end.
  * - Each transaction reports the expiry times that it has written.
  *
  * Writes remove no entries. An entry is checked against its row when it is due, and dropped if the row is gone or
@@ -11,18 +11,18 @@
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { DeadlineHeap } from './deadline-heap.ts';
-import type { BucketCursor, Scanner } from './scans.ts';
+import type { Scanner } from './scans.ts';
 import type { DueKey } from './store.ts';
 
-/** A bucket spans about 17 minutes. This is a part of the table's format. */
-export const EXPIRY_BUCKET_MS = 2 ** 20;
+/** About 17 minutes. A scan reads the neighbours of its rows too, so shorter spans would read them more often. */
+export const SCAN_SPAN_MS = 2 ** 20;
 
 /** The heap takes at most 16 MiB. */
 const ENTRIES_MAX = 2 ** 20;
-/** A bucket is scanned this long before it begins, because it may be large. */
+/** A span is scanned this long before it begins, because it may be large. */
 const SCAN_AHEAD_MS = 60_000;
 const SLICE_ROWS = 2_048;
-/** An expired row stays scheduled until it is gone, because its delete may fail. It is checked again after this time. */
+/** An expired row stays scheduled until it is gone, because its delete may fail, or it may await a repair. */
 const RECHECK_MS = 5_000;
 
 export class ExpirySchedule {
@@ -73,7 +73,7 @@ export class ExpirySchedule {
     try {
       const rows = await this.#store.scan('dueRows', { rowIds, untilMs });
       for (const [rowId] of rows) this.#add(untilMs + RECHECK_MS, rowId);
-      return rows.map(([, key, expiresAtMs]) => ({ key, expiresAtMs }));
+      return rows.flatMap(([, key, expiresAtMs]) => (key === null ? [] : { key, expiresAtMs }));
     } catch (error) {
       for (const rowId of rowIds) this.#add(untilMs, rowId);
       throw error;
@@ -91,19 +91,18 @@ export class ExpirySchedule {
     const hasRoom = this.#heap.size < this.#entriesMax / 4;
     if (this.#scanningFromMs !== undefined || !hasRoom || nowMs + SCAN_AHEAD_MS < this.#horizonMs) return;
     this.#scanningFromMs = this.#horizonMs;
-    this.#horizonMs = (Math.floor((nowMs + SCAN_AHEAD_MS) / EXPIRY_BUCKET_MS) + 1) * EXPIRY_BUCKET_MS;
+    this.#horizonMs = (Math.floor((nowMs + SCAN_AHEAD_MS) / SCAN_SPAN_MS) + 1) * SCAN_SPAN_MS;
     void this.#scan();
   }
 
-  /** Starts at the first bucket, and so also finds expired rows whose next check lay beyond the horizon. */
+  /** Has no lower limit, and so also finds expired rows whose next check lay beyond the horizon. */
   async #scan(): Promise<void> {
     try {
-      let after: BucketCursor | undefined;
+      let after: number | undefined;
       do {
-        const lastBucket = Math.ceil(this.#horizonMs / EXPIRY_BUCKET_MS) - 1;
-        const { deadlines, next } = await this.#store.scan('bucketSlice', {
+        const { deadlines, next } = await this.#store.scan('deadlineSlice', {
           after,
-          lastBucket,
+          beforeMs: this.#horizonMs,
           countMax: SLICE_ROWS,
         });
         this.noteWritten(deadlines);

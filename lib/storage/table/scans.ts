@@ -26,8 +26,8 @@ export interface Scans {
   keysOfRows(request: KeysOfRowsRequest): KeysOfRows;
   /** Lists the keys of a range among the next rows, without pages. It lists none if key order is faster. */
   storedKeys(request: StoredKeysRequest): StoredKeys;
-  /** Reads the next entries of one bucket. The table must have the index of expiry buckets. */
-  bucketSlice(request: BucketSliceRequest): BucketSlice;
+  /** Finds the next rows that expire before `beforeMs`, in row order. */
+  deadlineSlice(request: DeadlineSliceRequest): DeadlineSlice;
   /** Returns those of the rows that still exist, and expire at or before `untilMs`. The earliest comes first. */
   dueRows(request: DueRowsRequest): readonly DueRow[];
 }
@@ -122,24 +122,19 @@ export interface StoredKeys extends KeysOfRows {
   readonly next: RowRange | undefined;
 }
 
-/** A place in the index of expiry buckets. */
-export interface BucketCursor {
-  readonly bucket: number;
-  readonly lsn: number;
-}
-
-export interface BucketSliceRequest {
-  /** Undefined at the beginning of the index. */
-  readonly after: BucketCursor | undefined;
-  readonly lastBucket: number;
+export interface DeadlineSliceRequest {
+  /** The `next` of the previous slice, or undefined at the beginning. */
+  readonly after: number | undefined;
+  readonly beforeMs: number;
+  /** The slice reads about this many rows. */
   readonly countMax: number;
 }
 
-export interface BucketSlice {
+export interface DeadlineSlice {
   /** The expiry time and the row id of each row, in turn. */
   readonly deadlines: readonly number[];
-  /** Undefined if no rows are left through `lastBucket`. */
-  readonly next: BucketCursor | undefined;
+  /** Undefined if no rows are left. */
+  readonly next: number | undefined;
 }
 
 export interface DueRowsRequest {
@@ -147,4 +142,5 @@ export interface DueRowsRequest {
   readonly untilMs: number;
 }
 
-export type DueRow = readonly [rowId: number, key: string, expiresAtMs: number];
+/** A damaged row has no key here, because it may not have expired at all. */
+export type DueRow = readonly [rowId: number, key: string | null, expiresAtMs: number];

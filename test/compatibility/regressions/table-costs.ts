@@ -1,7 +1,7 @@
 /** Measures two costs of a node's table that no single call of a workload shows. */
 import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
-import { EXPIRY_BUCKET_MS } from '../../../lib/storage/table/expiry-schedule.ts';
+import { SCAN_SPAN_MS } from '../../../lib/storage/table/expiry-schedule.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 
 export interface TableCosts {
@@ -39,8 +39,8 @@ async function measureListing(node: NodeProcess): Promise<number> {
   // A small table would keep the older index of expiry times.
   await load(node, 2_000, (id) => ({ key: `page/${id}`, value: 'p'.repeat(10_000), ttl: '30d' }));
   await load(node, FOLDER_COUNT, (id) => ({ key: `user/${id}/name`, value: 'x' }));
-  // The sessions expire at the end of the current bucket, so a listing can't tell from the bucket that they are alive.
-  const leftMs = (): number => EXPIRY_BUCKET_MS - (Date.now() % EXPIRY_BUCKET_MS);
+  // The sessions expire at the end of the current span, so the index of release 1.2 does not show that they are alive.
+  const leftMs = (): number => SCAN_SPAN_MS - (Date.now() % SCAN_SPAN_MS);
   if (leftMs() < 2 * LIFETIME_MS_MIN) await setTimeout(leftMs() + 1);
   const ttl = `${leftMs() - LIFETIME_MS_MIN}ms`;
   await load(node, SESSION_COUNT, (id) => ({ key: `session/${id}`, value: 'x', ttl }));

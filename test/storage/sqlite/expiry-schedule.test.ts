@@ -1,31 +1,38 @@
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { readBucketSlice } from '../../../lib/storage/sqlite/expiry-reads.ts';
-import { EXPIRY_BUCKET_MS, ExpirySchedule } from '../../../lib/storage/table/expiry-schedule.ts';
+import { readDeadlineSlice } from '../../../lib/storage/sqlite/expiry-reads.ts';
+import { ExpirySchedule, SCAN_SPAN_MS } from '../../../lib/storage/table/expiry-schedule.ts';
+import { ExpiryBlocks } from '../../../lib/storage/sqlite/expiry-blocks.ts';
+import { checksumOfRow } from '../../../lib/storage/sqlite/row-checksum.ts';
 import { createSchema } from '../../../lib/storage/sqlite/schema.ts';
-import type { BucketSliceRequest, Scanner } from '../../../lib/storage/table/scans.ts';
+import type { DeadlineSliceRequest, Scanner } from '../../../lib/storage/table/scans.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
-const START_MS = 1_000 * EXPIRY_BUCKET_MS;
+const START_MS = 1_000 * SCAN_SPAN_MS;
 
-/** A table of format 13 with its schedule. A scan reads three rows at a time, so that writes fall between its slices. */
+/** A table with its schedule. A block has three rows, and a scan reads one at a time, so that writes fall between its slices. */
 class ScheduledTable {
   readonly schedule: ExpirySchedule;
-  failingRead: 'bucketSlice' | 'dueRows' | undefined;
+  failingRead: 'deadlineSlice' | 'dueRows' | undefined;
   scannedCount = 0;
   #lsn = 0;
+  readonly #blocks: ExpiryBlocks;
   readonly #database: Database = new SqliteDatabase(':memory:');
 
   constructor(entriesMax?: number) {
     createSchema(this.#database, TEST_CLUSTER_ID);
+    this.#blocks = new ExpiryBlocks(this.#database);
     const reads: Scanner = {
       scan: async (name, request) => {
         if (this.failingRead === name) throw new Error('the disk fails');
-        if (name !== 'bucketSlice') return scannerOf(this.#database).scan(name, request);
-        const slice = readBucketSlice(this.#database, { ...(request as BucketSliceRequest), countMax: 3 });
+        if (name !== 'deadlineSlice') return scannerOf(this.#database).scan(name, request);
+        const slice = readDeadlineSlice(this.#database, {
+          ...(request as DeadlineSliceRequest),
+          countMax: 3,
+        });
         this.scannedCount += slice.deadlines.length / 2;
         return slice as never;
       },
@@ -34,14 +41,22 @@ class ScheduledTable {
   }
 
   put(key: string, expiresAtMs: number | null): void {
+    const lsn = (this.#lsn += 1);
     const rowId = this.#database
-      .prepare<[string, number, number | null], number>(
-        "INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', ?, ?) " +
-          'ON CONFLICT DO UPDATE SET lsn = excluded.lsn, expires_at_ms = excluded.expires_at_ms RETURNING rowid',
+      .prepare<unknown[], number>(
+        "INSERT INTO kv(rowid, key, value, lsn, expires_at_ms, digest) VALUES (?, ?, '', ?, ?, ?) ON CONFLICT DO UPDATE " +
+          'SET lsn = excluded.lsn, expires_at_ms = excluded.expires_at_ms, digest = excluded.digest RETURNING rowid',
       )
       .pluck()
-      .get(key, (this.#lsn += 1), expiresAtMs)!;
-    if (expiresAtMs !== null) this.schedule.noteWritten([expiresAtMs, rowId]);
+      .get(11 * lsn, key, lsn, expiresAtMs, checksumOfRow({ key, value: '', lsn, expiresAtMs }))!;
+    if (expiresAtMs === null) return;
+    this.#blocks.lower([expiresAtMs, rowId]);
+    this.schedule.noteWritten([expiresAtMs, rowId]);
+  }
+
+  /** Changes a row's expiry time, but not its checksum. */
+  damage(key: string, expiresAtMs: number): void {
+    this.#database.prepare('UPDATE kv SET expires_at_ms = ? WHERE key = ?').run(expiresAtMs, key);
   }
 
   delete(key: string): void {
@@ -71,9 +86,9 @@ class ScheduledTable {
 
 describe('the expiry schedule', () => {
   const duration = fc.oneof(
-    fc.constantFrom(0, 1, 100, EXPIRY_BUCKET_MS - 1, EXPIRY_BUCKET_MS),
+    fc.constantFrom(0, 1, 100, SCAN_SPAN_MS - 1, SCAN_SPAN_MS),
     fc.nat(5_000),
-    fc.nat(4 * EXPIRY_BUCKET_MS),
+    fc.nat(4 * SCAN_SPAN_MS),
   );
   const steps = fc.array(
     fc.oneof(
@@ -89,7 +104,7 @@ describe('the expiry schedule', () => {
       const property = fc.asyncProperty(steps, async (list) => {
         const table = new ScheduledTable(entriesMax);
         let nowMs = START_MS;
-        for (const step of [...list, { passedMs: 5 * EXPIRY_BUCKET_MS }]) {
+        for (const step of [...list, { passedMs: 5 * SCAN_SPAN_MS }]) {
           if ('key' in step) table.put(`k${step.key}`, step.ttlMs === null ? null : nowMs + step.ttlMs);
           else if ('deletedKey' in step) table.delete(`k${step.deletedKey}`);
           else {
@@ -109,12 +124,21 @@ describe('the expiry schedule', () => {
     expect(await table.expire(START_MS)).to.have.length(50);
   });
 
-  it('reads no row of a later bucket, and no row twice while it waits', async () => {
+  it('schedules no row of a later span, and no row twice while it waits', async () => {
     const table = new ScheduledTable();
     table.put('soon', START_MS + 60_000);
-    table.put('later', START_MS + EXPIRY_BUCKET_MS);
+    table.put('later', START_MS + SCAN_SPAN_MS);
     for (let second = 0; second < 10; second += 1) await table.dueAt(START_MS + 1_000 * second);
     expect(table.scannedCount).to.equal(1);
+  });
+
+  it('skips a damaged row until it is repaired, and finds the others', async () => {
+    const table = new ScheduledTable();
+    for (let index = 0; index < 12; index += 1) table.put(`k${index}`, START_MS);
+    for (let index = 0; index < 11; index += 1) table.damage(`k${index}`, START_MS - 1);
+    expect(await table.expire(START_MS)).to.deep.equal(['k11']);
+    table.damage('k0', START_MS);
+    expect(await table.expire(START_MS + 5_000)).to.deep.equal(['k0']);
   });
 
   it('returns a key again after some seconds if nobody has deleted it', async () => {
@@ -125,7 +149,7 @@ describe('the expiry schedule', () => {
     expect(await table.dueAt(START_MS + 5_000)).to.deep.equal(['k']);
   });
 
-  for (const read of ['bucketSlice', 'dueRows'] as const) {
+  for (const read of ['deadlineSlice', 'dueRows'] as const) {
     it(`forgets no key when ${read} fails`, async () => {
       const table = new ScheduledTable();
       table.put('k', START_MS);

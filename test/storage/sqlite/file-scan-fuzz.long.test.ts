@@ -28,7 +28,7 @@ const sizeNear = (...limits: readonly number[]): fc.Arbitrary<number> =>
 
 const history = fc.record({
   rowCount: fc.constantFrom(0, 30, 400, 1_200),
-  hasExpiryBuckets: fc.boolean(),
+  format: fc.constantFrom(8, 13, 14),
   writes: fc.array(
     fc.record({
       id: fc.nat(99),

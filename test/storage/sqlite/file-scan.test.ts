@@ -11,8 +11,8 @@ import { DELETED, createWornTable } from './worn-table.ts';
 const PAGE_BYTES = 4096;
 const ROW_COUNT = 1_200;
 
-for (const hasExpiryBuckets of [false, true]) {
-  describe(`the scan of a file with an index of expiry ${hasExpiryBuckets ? 'buckets' : 'times'}`, () => {
+for (const format of [8, 13, 14] as const) {
+  describe(`the scan of a file of format ${format}`, () => {
     let directory: string;
     let path: string;
     let sound: Buffer;
@@ -21,7 +21,7 @@ for (const hasExpiryBuckets of [false, true]) {
     before(() => {
       directory = mkdtempSync(join(tmpdir(), 'shiplog-scan-'));
       path = join(directory, 'table.sqlite');
-      const database = createWornTable(path, { rowCount: ROW_COUNT, hasExpiryBuckets });
+      const database = createWornTable(path, { rowCount: ROW_COUNT, format });
       database.exec('UPDATE kv SET expires_at_ms = expires_at_ms + 2000000 WHERE lsn % 7 = 0');
       pages = database.prepare('SELECT name, pageno, pagetype, ncell FROM dbstat').all() as typeof pages;
       database.close();

@@ -5,21 +5,42 @@ import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { countKeys, readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
 import { indexPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
 import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/scans.ts';
+import { prepareRowInsert } from '../../../lib/storage/sqlite/row-columns.ts';
+import { DamagedRowError } from '../../../lib/storage/sqlite/row-checksum.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
+import { BOUND_BLOCKS } from './worn-table.ts';
 
 const NOW_MS = 1_000;
 const EXPIRED_KEYS = 30_000;
 const LIVE_KEYS = 2_000;
 
-describe('listing keys in a table with the index of expiry buckets', () => {
-  it('scans neither the table nor its rows to find the expired keys', () => {
+describe('listing a damaged row', () => {
+  for (const detail of ['position', 'type', 'value'] as const) {
+    it(`fails with the detail ${detail}, unless the page ends before the row`, () => {
+      const database = new SqliteDatabase(':memory:');
+      createSchema(database, TEST_CLUSTER_ID);
+      for (const key of ['a', 'b'])
+        prepareRowInsert(database)({ key, value: '100', lsn: 1, expiresAtMs: null });
+      database.exec("UPDATE kv SET value = '900' WHERE key = 'b'");
+      const page = { bounds: boundsOf({}), nowMs: NOW_MS, detail, isReverse: false, delimiter: undefined };
+      const list = (limit: number) => readKeyPage(database, { ...page, limit, bytesMax: 99, prefix: '' });
+      expect(list(1).entries).to.have.length(1);
+      expect(() => list(2)).to.throw(DamagedRowError, '"b"');
+      database.close();
+    });
+  }
+});
+
+describe('listing keys while few have expired', () => {
+  it('reads only the index of keys, and the rows of the due blocks', () => {
     const queries: string[] = [];
     const database = new SqliteDatabase(':memory:', { verbose: (sql) => queries.push(String(sql)) });
     createSchema(database, TEST_CLUSTER_ID);
-    database.exec("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES ('expired', '', 0, 1)");
+    database.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 99)
+      INSERT INTO kv SELECT 'k' || i, '', 0, ${NOW_MS} * i, NULL FROM n; ${BOUND_BLOCKS}`);
     queries.length = 0;
     const range = { bounds: boundsOf({}), nowMs: NOW_MS };
-    countKeys(database, range);
+    expect(countKeys(database, range).count).to.equal(98);
     readKeyPage(database, {
       ...range,
       limit: 9,
@@ -30,11 +51,13 @@ describe('listing keys in a table with the index of expiry buckets', () => {
       prefix: '',
     });
     const steps = queries
-      .filter((sql) => sql.includes('expires_at_ms'))
+      .filter((sql) => / kv | expiry_blocks /.test(sql))
       .flatMap((sql) => database.prepare<[], { detail: string }>(`EXPLAIN QUERY PLAN ${sql}`).all())
-      .filter(({ detail }) => detail.includes(' kv'));
+      .filter(({ detail }) => / kv| expiry_blocks/.test(detail));
     expect(steps).to.have.length.above(5);
-    for (const { detail } of steps) expect(detail).to.match(/^SEARCH kv USING COVERING INDEX/);
+    for (const { detail } of steps)
+      expect(detail).to.match(/^SEARCH \w+ USING (COVERING INDEX|INTEGER PRIMARY KEY)/);
+    expect(queries.join()).to.not.include('IS NOT TRUE');
     database.close();
   });
 });
@@ -54,13 +77,10 @@ describe('listing keys while many expired keys wait for their deletion', () => {
       insert.run(`${prefix}later`, NOW_MS + 1);
       insert.run(`${prefix}never`, null);
     }
+    database.exec(BOUND_BLOCKS);
     // This view hides the table, and counts the rows that queries look at.
     database.function('visit', (_key: unknown) => (rowsVisited += 1));
     database.exec('CREATE TEMP VIEW kv AS SELECT rowid AS rowid, * FROM main.kv WHERE visit(key)');
-    // A view has no index, so the queries of the expiry index count their entries themselves.
-    const prepare = database.prepare.bind(database);
-    database.prepare = (sql: string) =>
-      prepare(sql.replace(/kv INDEXED BY \w+ WHERE/, 'main.$& visit(lsn) AND'));
   });
 
   beforeEach(() => {
@@ -97,26 +117,27 @@ describe('listing keys while many expired keys wait for their deletion', () => {
   });
 });
 
-describe('listing keys beside many that expire soon', () => {
+describe('listing keys beside many that have expired', () => {
   const FOLDER_COUNT = 200;
   let database: Database;
-  let indexScanCount: number;
+  let searchCount: number;
 
   function create(expiringCount: number): void {
     database = new SqliteDatabase(':memory:', {
-      verbose: (sql) => (indexScanCount += Number(String(sql).includes('NOT IN'))),
+      verbose: (sql) => (searchCount += Number(String(sql).includes('CROSS JOIN'))),
     });
     createSchema(database, TEST_CLUSTER_ID);
     indexPages(database);
     const insert = database.prepare("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 0, ?)");
-    for (let index = 0; index < expiringCount; index += 1) insert.run(`session/${index}`, NOW_MS + 1);
+    for (let index = 0; index < expiringCount; index += 1) insert.run(`session/${index}`, NOW_MS);
     for (let index = 0; index < FOLDER_COUNT; index += 1) {
       const expiry = index % 2 === 0 ? null : NOW_MS;
       insert.run(`user/${index}/name`, expiry);
       insert.run(`hash/${index}`, expiry);
       insert.run(pageKeyOf(`hash/${index}`, '0'.repeat(32)), null);
     }
-    indexScanCount = 0;
+    database.exec(BOUND_BLOCKS);
+    searchCount = 0;
   }
 
   afterEach(() => database.close());
@@ -142,19 +163,19 @@ describe('listing keys beside many that expire soon', () => {
     expect(numbers).to.have.members(Array.from({ length: FOLDER_COUNT / 2 }, (_, index) => 2 * index));
   }
 
-  it(`does not search the index of expiry buckets for each folder or large collection`, () => {
-    create(2_000);
+  it(`does not search the due blocks for each folder or large collection`, () => {
+    create(600);
     expectHalfListed('user/', { delimiter: '/' });
     expectHalfListed('hash/', { pages: 'hidden' });
-    expect(indexScanCount).to.be.within(2, 5);
+    expect(searchCount).to.be.within(2, 5);
   });
 
-  it(`does not search the index of expiry buckets for a much smaller range`, () => {
+  it(`does not search the due blocks for a much smaller range`, () => {
     create(9_000);
     expectHalfListed('user/', {});
     expect(countKeys(database, { bounds: boundsOf({ prefix: 'user/' }), nowMs: NOW_MS }).count).to.equal(
       FOLDER_COUNT / 2,
     );
-    expect(indexScanCount).to.equal(0);
+    expect(searchCount).to.equal(0);
   });
 });

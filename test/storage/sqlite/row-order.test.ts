@@ -10,6 +10,7 @@ import type { Scanner } from '../../../lib/storage/table/scans.ts';
 import { createSchema, indexPages } from '../../../lib/storage/sqlite/schema.ts';
 import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
+import { BOUND_BLOCKS } from './worn-table.ts';
 
 const NOW_MS = 100;
 

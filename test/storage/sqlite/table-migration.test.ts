@@ -8,6 +8,7 @@ import { freeBytesBeside } from '../../../lib/env/disk/free-bytes.ts';
 import { type Logger, SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { verifyDatabaseFile } from '../../../lib/storage/sqlite/database-file.ts';
 import { MigrationLog } from '../../../lib/storage/sqlite/migration-log.ts';
+import { UNCHECKED_FIELDS, type UncheckedRow, checkedRow } from '../../../lib/storage/sqlite/row-columns.ts';
 import { openWriter } from '../../../lib/storage/sqlite/sqlite-connection.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { formatOf, migrateTable } from '../../../lib/storage/sqlite/table-migration.ts';
@@ -16,7 +17,7 @@ import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { requires } from '../../support/requires.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
-import { BACK_TO_FORMAT_8 } from './worn-table.ts';
+import { BACK_TO_FORMAT_8, BACK_TO_FORMAT_13 } from './worn-table.ts';
 
 const FORMAT_7 = `${BACK_TO_FORMAT_8}; PRAGMA user_version = 7`;
 const FORMAT_3 = `${FORMAT_7}; DROP TABLE renewed; PRAGMA user_version = 3`;
@@ -33,8 +34,8 @@ const OLD_TABLES = {
   'format 7': FORMAT_7,
   'format 8': BACK_TO_FORMAT_8,
   'format 13 with the old index': `${BACK_TO_FORMAT_8}; PRAGMA user_version = 13`,
-  'format 13': 'PRAGMA user_version = 13',
-  'format 13 without auto-vacuum': `PRAGMA user_version = 13; ${NO_AUTO_VACUUM}`,
+  'format 13': BACK_TO_FORMAT_13,
+  'format 13 without auto-vacuum': `${BACK_TO_FORMAT_13}; ${NO_AUTO_VACUUM}`,
 };
 
 describe('the migration of a table', () => {
@@ -74,6 +75,21 @@ describe('the migration of a table', () => {
     database.prepare('SELECT name, sql FROM sqlite_schema ORDER BY name').all(),
   ];
 
+  function damagedKeysOf(database: Database): string[] {
+    const select = database.prepare<[], UncheckedRow<[string]>>(`SELECT ${UNCHECKED_FIELDS}, key FROM kv`);
+    return select
+      .raw()
+      .all()
+      .flatMap((row) => {
+        try {
+          checkedRow(row[4], row);
+          return [];
+        } catch {
+          return [row[4]];
+        }
+      });
+  }
+
   function stepsOfOpening(file = path): string[] {
     const steps: string[] = [];
     openWriter(file, (step) => steps.push(step)).close();
@@ -92,6 +108,7 @@ describe('the migration of a table', () => {
       verifyDatabaseFile(path, 'all');
       expect(inFile(layoutOf)).to.deep.equal(inFile(layoutOf, fresh));
       expect(inFile(rowsOf)).to.equal(rows);
+      expect(inFile(damagedKeysOf)).to.deep.equal([]);
       expect(statSync(path).ino, 'another file would look like a restored backup').to.equal(ino);
       expect([...stepsOfOpening(), ...stepsOfOpening(fresh)]).to.deep.equal([]);
     });
@@ -113,6 +130,30 @@ describe('the migration of a table', () => {
     expect(isAnnounced).to.equal(true);
   });
 
+  it('gives no checksum to a row that was damaged before, and one to every other', () => {
+    create(`${BACK_TO_FORMAT_13};
+      UPDATE kv SET value = CAST(x'61ff' AS TEXT) WHERE key IN ('k1', 'k2');
+      UPDATE kv SET digest = 1 WHERE key = 'k2';
+      UPDATE kv SET value = char(65533) WHERE key = 'k3';
+      UPDATE kv SET key = CAST(x'6bff' AS TEXT) WHERE key = 'k4';
+      UPDATE kv SET value = 'typed' WHERE key = 'k5';
+      UPDATE kv SET value = printf('%.*c', 5000000, 'v') WHERE key IN ('k7', 'k8')`);
+    const file = readFileSync(path);
+    // The record's header ends with the types of the last four columns. This bit makes the value a BLOB.
+    file[file.indexOf('k5typed') - 4]! ^= 1;
+    writeFileSync(path, file);
+    stepsOfOpening();
+    expect(inFile(damagedKeysOf)).to.deep.equal(['k1', 'k\ufffd', 'k5']);
+  });
+
+  it("gives the WAL's space back", () => {
+    create(BACK_TO_FORMAT_13);
+    const database = openWriter(path);
+    const { size } = statSync(`${path}-wal`);
+    database.close();
+    expect(size).to.equal(0);
+  });
+
   it('logs a long step again and again, until it ends', async () => {
     const [clock, times] = [new FakeClock(), [] as unknown[]];
     const logger: Logger = { ...SILENT_LOGGER, info: (_, fields) => times.push(fields?.['elapsedMs']) };
@@ -132,7 +173,7 @@ describe('the migration of a table', () => {
   });
 
   for (const [name, script, walEnd] of [
-    ['index', FORMAT_2, -1],
+    ['checksums', FORMAT_2, -1],
     ['rewrite', OLD_TABLES['format 13 without auto-vacuum'], 50_000],
   ] as const) {
     it(`leaves the old table if a kill comes during the ${name}, and then begins again`, () => {
@@ -193,7 +234,7 @@ describe('the migration of a table', () => {
         // SQLite's shared memory takes a little before the migration measures.
         leaveFree(Number(neededBytes) + 65_536);
         await (await SqliteStore.open({ path })).close();
-        expect(inFile(formatOf)).to.equal(13);
+        expect(inFile(formatOf)).to.equal(14);
       } finally {
         execFileSync('umount', [mountPoint]);
       }

@@ -9,24 +9,33 @@ import { TEST_CLUSTER_ID } from './store-suite.ts';
 /** All deleted keys and values, and all renewed values, consist of this text. */
 export const DELETED = 'GONE';
 
-export const BACK_TO_FORMAT_8 = `DROP INDEX kv_by_expiry_bucket;
+export const BACK_TO_FORMAT_13 = `DROP TABLE expiry_blocks;
+UPDATE kv SET digest = nullif(digest & 1, 0) WHERE digest NOT NULL;
+CREATE INDEX kv_by_expiry_bucket ON kv(expires_at_ms >> 20, lsn, expires_at_ms) WHERE expires_at_ms IS NOT NULL;
+PRAGMA user_version = 13`;
+
+export const BACK_TO_FORMAT_8 = `${BACK_TO_FORMAT_13};
+DROP INDEX kv_by_expiry_bucket;
 CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL;
 PRAGMA user_version = 8`;
 
+/** Gives the blocks their bounds, after a test has inserted rows by SQL. */
+export const BOUND_BLOCKS = `REPLACE INTO expiry_blocks
+SELECT rowid >> 5, min(expires_at_ms) FROM main.kv WHERE expires_at_ms NOT NULL GROUP BY 1`;
+
 export interface WornTableOptions {
   readonly rowCount: number;
-  /** False for a table of format 8. */
-  readonly hasExpiryBuckets?: boolean;
+  readonly format?: 8 | 13 | 14;
 }
 
 /** Returns the open database. */
-export function createWornTable(path: string, { rowCount, hasExpiryBuckets }: WornTableOptions): Database {
+export function createWornTable(path: string, { rowCount, format = 14 }: WornTableOptions): Database {
   createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
   const database = new SqliteDatabase(path);
   database.pragma('synchronous = OFF');
   database.transaction(() => {
     indexPages(database);
-    if (hasExpiryBuckets === false) database.exec(BACK_TO_FORMAT_8);
+    if (format < 14) database.exec(format === 8 ? BACK_TO_FORMAT_8 : BACK_TO_FORMAT_13);
     database.prepare('UPDATE applied SET lsn = ?').run(rowCount);
     database.prepare('INSERT INTO epochs VALUES (1, ?, 1, NULL, NULL)').run('e'.repeat(32));
     const insert = database.prepare('INSERT INTO kv VALUES (?, ?, ?, ?, NULL)');
@@ -49,6 +58,7 @@ export function createWornTable(path: string, { rowCount, hasExpiryBuckets }: Wo
       if (isDoomed) doomed.push(key);
       if (lsn % 200 === 0 || lsn === rowCount) for (const each of doomed.splice(0)) remove.run(each);
     }
+    if (format === 14) database.exec(BOUND_BLOCKS);
   })();
   return database;
 }

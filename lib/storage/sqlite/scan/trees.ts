@@ -2,8 +2,7 @@
 import type { Database } from 'better-sqlite3';
 import { LIMITS } from '../../../base/limits.ts';
 import { PAGE_MARK, isPageKeyAt } from '../../../protocol/pages.ts';
-import { EXPIRY_BUCKET_MS } from '../../table/expiry-schedule.ts';
-import { DEADLINE_INDEX_NAME } from '../table-migration.ts';
+import { BUCKET_BITS, BUCKET_INDEX_NAME, DEADLINE_INDEX_NAME } from '../table-migration.ts';
 import { EntryChecksum } from './entry-checksum.ts';
 import { FIELD_TYPE, type RecordReader } from './record-reader.ts';
 import { ensure } from './unexpected-content.ts';
@@ -31,12 +30,12 @@ interface IndexRule {
 const MARK_BYTES = Buffer.from(PAGE_MARK);
 const expires = (row: RecordReader): boolean => row.types[KV.expiresAtMs] !== FIELD_TYPE.null;
 
-/** The conditions and expressions of the indexes in schema.ts. SQLite reports their plain columns. */
+/** The conditions and expressions of the indexes of all formats. SQLite reports their plain columns. */
 const INDEX_RULES: Readonly<Record<string, IndexRule>> = {
   [DEADLINE_INDEX_NAME]: { includes: expires },
-  kv_by_expiry_bucket: {
+  [BUCKET_INDEX_NAME]: {
     includes: expires,
-    expression: (row) => Math.floor(row.integers[KV.expiresAtMs]! / EXPIRY_BUCKET_MS),
+    expression: (row) => Math.floor(row.integers[KV.expiresAtMs]! / 2 ** BUCKET_BITS),
   },
   kv_marked: {
     includes: ({ bytes, offsets }) => bytes.subarray(offsets[KV.key], offsets[KV.value]).includes(MARK_BYTES),
