@@ -5,7 +5,8 @@
 #
 # A later run installs what `shiplog init` has changed since. Only a newer package restarts the node: the script waits
 # for its turn and a ready cluster, lets a primary hand over, and goes back if the new version does not start.
-# A run that fails undoes its changes, unless the new version runs and only the cluster is not ready.
+# A run that fails undoes its changes, unless the new version runs and only the cluster is not ready, or the former
+# version can no longer open the node's table.
 #
 #   --replace       also overwrites the key, and the configuration, tokens and credentials that were changed here
 #   --use-package   installs the package even if it is not newer
@@ -37,6 +38,7 @@ install_node() {
   if has_account && [ -e "$archive" ]; then check_archive; fi
 
   # The steps above have changed nothing on the machine.
+  is_upgrade=no
   if [ -z "$outdated" ] && runs_other_program; then upgrade; else install_and_start; fi
   record_changes
   guard_data
@@ -114,9 +116,25 @@ has_restored_data() {
   grep -qs "$restored_id" "$data/CURRENT"
 }
 
-# Restored data needs the configuration that came with it.
+# Restored data needs the configuration that came with it, and a migrated table needs the new release.
 can_roll_back() {
-  [ $restores = no ] || ! has_restored_data
+  if [ $restores = yes ] && has_restored_data; then return 1; fi
+  data=$(option_in "$configuration" dataDir)
+  [ $is_upgrade = yes ] && [ -e "$data/CURRENT" ] || return 0
+  # A running node could finish its migration right after the check.
+  stop_new_unit
+  is_table_too_new || return 0
+  systemctl start --no-block "$unit"
+  echo "install.sh: $unit stays on the new release and is starting again, because the former one can't open its" \
+    "migrated table. Mend what 'journalctl -u $unit' reports, and run this again. To go back instead, follow" \
+    "'Go back' in docs/operate/upgrade.md." >&2
+  return 1
+}
+
+# Asks the former program. It refuses a newer format at once, so the rest of its check may be cut short.
+is_table_too_new() {
+  former=$(grep -so '/opt/[^ ]*/bin/shiplog' "$stage/backup$(pin_file)") || former=${running:-${previous:-$home}}/bin/shiplog
+  (cd / && as_unit runuser -u shiplog -- timeout 60 "$former" verify "$data" 2>&1) | grep -q 'run the newer Shiplog'
 }
 
 prepare_restore() {
@@ -213,6 +231,7 @@ upgrade() {
     if is_older "$version" "$installed" || [ ! -e "$release" ]; then guide=$home/bin/shiplog; else guide=$release/bin/shiplog; fi
     end_turn "$guide"
   }
+  is_upgrade=yes
   begin_node_trial start
   systemctl stop "$unit"
   install_all
@@ -237,8 +256,7 @@ begin_node_trial() {
 remind_of_finishing() {
   # With --use-package, the operator may have gone back to an older version.
   [ $use_package = no ] || is_older "$installed" "$version" || return 0
-  echo "Once all nodes, gateways and embedded replicas run the new release, run 'shiplog upgrade finish'." \
-    "Until then, you can go back."
+  echo "Once all nodes, gateways and embedded replicas run the new release, run 'shiplog upgrade finish'."
 }
 
 # Lets the program $1 wait until the cluster is ready, and then allow the next machine to restart its node.
@@ -248,7 +266,6 @@ end_turn() {
 
 install_and_start() {
   if cmp -s init.conf "$drop_in"; then needs_restart=no; else needs_restart=yes; fi
-  is_upgrade=no
   if [ -n "$outdated" ]; then
     begin_node_trial "$(recovery_after_stop)"
   elif changes_program_of_stopped_unit; then

@@ -246,8 +246,11 @@ export async function replacePackage(
     urlOfMachine(cluster.nodes[0]!),
   ]);
   terminal.note(
-    '\nOnce all nodes, gateways and embedded replicas run the new release, finish the upgrade. ' +
-      `Until then, you can go back.\n  ${finish}`,
+    '\nA node migrates its table at its first start, and an earlier release may then be unable to open it. ' +
+      'Read "Go back" in docs/operate/upgrade.md before you upgrade the last node.',
+  );
+  terminal.note(
+    `\nOnce all nodes, gateways and embedded replicas run the new release, finish the upgrade.\n  ${finish}`,
   );
 }
 

@@ -415,6 +415,28 @@ describe('the install scripts', () => {
       expectUndone('active', 'went back to Shiplog 1.0.0');
     });
 
+    for (const [node, state] of Object.entries({ running: 'active', stopped: '70' })) {
+      it(`goes back from a failed upgrade of a ${node} node only while the former release opens its table`, async () => {
+        const configuration = folder.read('node1/node1.json');
+        writeFileSync(folder.path('node1/node1.json'), configuration.replace('/var/lib/shiplog', '/srv'));
+        const refusal = 'echo "store.sqlite has format 14: run the newer Shiplog that wrote it" >&2; exit 70';
+        await give('1.0.0', { script: `if [ $1 = verify ] && [ -e "$2/migrated" ]; then ${refusal}; fi` });
+        install('0');
+        mkdirSync(onMachine('srv/node1'), { mode: 0o755 });
+        folder.userFile('srv/node1/CURRENT', '');
+        await give('1.1.0');
+        folder.userFile('failing', 'start shiplog@node1');
+        expectUndone(state, 'went back to Shiplog 1.0.0');
+
+        folder.userFile('srv/node1/migrated', '');
+        const { status, stderr } = install(state);
+        expect(stderr).to.include('stays on the new release').and.not.include('went back');
+        expect(status).to.equal(1);
+        expect(installedManifest()).to.include('1.1.0');
+        expect(read('calls')).to.match(/\nstart --no-block shiplog@node1\n$/);
+      });
+    }
+
     it('reminds of `upgrade finish` only after an upgrade, of a running or a stopped node', async () => {
       const reminds = async (version: string, state: string, ...args: string[]): Promise<boolean> => {
         await give(version);
