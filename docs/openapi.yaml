@@ -554,7 +554,9 @@ paths:
       operationId: getSnapshot
       tags: [bulk]
       summary: Download the whole table as an SQLite file
-      description: A token that is limited to prefixes gets no snapshot.
+      description: >-
+        The file ends with the SHA-256 of its other bytes, as 64 hex digits, which a restore checks.
+        A token that is limited to prefixes gets no snapshot.
       security: [{ token: [client-read] }, {}]
       parameters:
         - $ref: '#/components/parameters/min'
@@ -1914,7 +1916,7 @@ components:
         | 503 | `no-primary`, `not-primary` | There is no primary, or it is changing. Retry. |
         | 503 | `read-only-replica` | This replica rejects writes. Send them to the primary. |
         | 503 | `too-few-replicas` | Too few replicas can confirm a write. Retry. |
-        | 503 | `outdated-member` | A node or a gateway runs a release before 1.2.0. |
+        | 503 | `outdated-member` | A node or a gateway runs a release that is too old. |
         | 504 | `ack-timeout` | The write is stored, but too few replicas confirmed it in time. |
         | 504 | `outcome-unknown` | The write may have been carried out. |
         | 504 | `not-shown-yet` | The write was carried out, but this replica lacks it yet. |

@@ -70,17 +70,23 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await site?.close();
   });
 
-  it('upgrades the replica, the primary and then the gateway', async () => {
+  it('upgrades the replica and the gateway, and takes them back while the primary has the old release', async () => {
+    const replica = (await inOrder('replica'))[0]!;
     await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
-    await installOnNodes(await inOrder('replica', 'primary'));
+    await installOnNodes([replica]);
     await installGateway();
-    await expectVersion(packageJson.version);
-  });
+    expect((await statuses())[NODES.indexOf(replica)]).to.include({
+      role: 'replica',
+      version: packageJson.version,
+    });
 
-  it('goes back', async () => {
     await site.type('bin/shiplog init upgrade old.tar.gz');
     await installGateway();
-    await installOnNodes(NODES);
+    const data = `/var/lib/shiplog/${replica.name}`;
+    await site.type(
+      `ssh root@${replica.address} 'systemctl stop shiplog@${replica.name} && mv -T ${data} ${data}.migrated'`,
+    );
+    await installOnNodes([replica]);
     await expectVersion(OLD.version);
   });
 

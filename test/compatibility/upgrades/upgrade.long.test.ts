@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
@@ -10,6 +10,13 @@ import { LAUNCHER, PROMOTE } from '../../support/program.ts';
 import { skipNaming } from '../../support/requires.ts';
 
 const SMALL = { 'segment-bytes': '64KiB', 'checkpoint-operations': 100 } as const;
+const SHORT_LOG = {
+  ...SMALL,
+  'retention-bytes-min': 0,
+  'retention-bytes-max': '256KiB',
+  'retention-ms-min': 0,
+  'retention-ms-max': '1s',
+} as const;
 
 const release = releases()[0]!;
 
@@ -33,6 +40,8 @@ describe(`a cluster of ${release.version} and this version`, function () {
     ).to.contain('"promoted"');
     await eventually(async () => (await node.status()).role === 'primary');
   }
+
+  const runPrevious = (...args: string[]): Promise<unknown> => promisify(execFile)(previous, args);
 
   /** Returns the fields of the table's digest that both releases have. */
   async function tableOf(node: NodeProcess, lsn: number): Promise<unknown> {
@@ -77,24 +86,90 @@ describe(`a cluster of ${release.version} and this version`, function () {
     await expectTogether(old, [fresh], 'old-again');
   });
 
-  it('joins from a snapshot of the other version, switches over without an arbiter, and opens its data', async () => {
+  it('joins from a snapshot of the old release, switches over without an arbiter, and opens its data', async () => {
     const old = await cluster.start('old', SMALL, previous);
     await old.fill(300, { prefix: 'before' });
-    // Each begins with a snapshot of the other version.
     const fresh = await cluster.start('new', { follow: old.url, ...SMALL });
-    await expectTogether(old, [fresh], 'old-primary');
+    const late = await cluster.start('late', { follow: old.url, ...SMALL }, previous);
+    await expectTogether(old, [fresh, late], 'old-primary');
     await promote(fresh);
-    const late = await cluster.start('late', { follow: fresh.url, ...SMALL }, previous);
     await expectTogether(fresh, [old, late], 'new-primary');
     await promote(old);
     await expectTogether(old, [fresh, late], 'old-again');
-    // Each in the other's data directory, also where that was not closed: an upgrade, and the way back.
-    await late.stop();
-    await fresh.kill();
-    [late.program, fresh.program] = [fresh.program, previous];
+    // The new release also takes a directory that was not closed.
+    await late.kill();
+    late.program = LAUNCHER;
     await late.restart();
-    await fresh.restart();
-    await expectTogether(old, [fresh, late], 'exchanged');
+    await expectTogether(old, [fresh, late], 'upgraded');
+  });
+
+  it('takes a migrated node back to the old release with a copy from a node that still runs it', async () => {
+    const old = await cluster.start('staying', SMALL, previous);
+    const node = await cluster.start('returning', { follow: old.url, ...SMALL });
+    await expectTogether(old, [node], 'migrated');
+    await node.kill();
+    node.program = previous;
+    node.launch();
+    expect(await node.exited).to.equal(70);
+    // install.sh relies on these words.
+    expect(await runPrevious('verify', node.dataDirectory).catch(String)).to.include('run the newer Shiplog');
+    rmSync(node.dataDirectory, { recursive: true });
+    await runPrevious('forget', node.name, '--url', old.url);
+    await node.restart();
+    await expectTogether(old, [node], 'returned');
+  });
+
+  it('tells an old node that needs a snapshot of a migrated one to upgrade first, and leaves it its data', async () => {
+    const primary = await cluster.start('ahead', SHORT_LOG, previous);
+    const replica = await cluster.start('behind', { follow: primary.url, ...SMALL }, previous);
+    await expectTogether(primary, [replica], 'early');
+    const lsn = await replica.visibleLsn();
+    await replica.stop();
+    const table = await replica.databasePath();
+    await primary.stop();
+    primary.program = LAUNCHER;
+    await primary.restart({ 'ack-default': 'local' });
+    await primary.fill(2_500, { value: (index) => `${index}`.padEnd(200, 'v') });
+    await eventually(async () => (await primary.status()).log.firstLsn > lsn + 1);
+
+    const loggedLength = primary.stderr.length;
+    replica.launch();
+    await eventually(() =>
+      [primary, replica].every(({ stderr }) => stderr.includes('upgrade that node first')),
+    );
+    expect(primary.stderr.slice(loggedLength)).not.to.include('made a snapshot');
+    await replica.stop();
+    expect(await replica.databasePath()).to.equal(table);
+    expect(readFileSync(table).includes('earlylarge')).to.equal(true);
+    replica.program = LAUNCHER;
+    await replica.restart();
+    await expectTogether(primary, [replica], 'upgraded');
+  });
+
+  it('gives the old command a backup, and the old release all keys through the archive or an export', async () => {
+    const path = (name: string): string => join(cluster.directory, name);
+    const archive = `file://${path('archive')}`;
+    const node = await cluster.start('migrated', { archive });
+    await expectTogether(node, [], 'kept');
+    await runPrevious('snapshot', 'save', node.url, path('backup'));
+    const restore = await shiplog(['snapshot', 'restore', path('backup'), path('from-backup')]);
+    expect(restore.code, restore.stderr).to.equal(0);
+    const keysOf = async (source: NodeProcess): Promise<unknown> =>
+      (await source.request('GET', '/export')).body
+        .trimEnd()
+        .split('\n')
+        .map((line) => JSON.parse(line) as { key?: string; value?: string })
+        .flatMap(({ key, value }) => (key === undefined ? [] : [[key, value]]));
+    const keys = await keysOf(node);
+    expect(keys).to.have.length(202);
+    expect((await shiplog(['export', path('export'), '--url', node.url])).code).to.equal(0);
+    await node.stop();
+
+    await runPrevious('restore', '--from', archive, path('from-archive'));
+    expect(await keysOf(await cluster.start('from-archive', {}, previous))).to.deep.equal(keys);
+    const empty = await cluster.start('from-export', {}, previous);
+    await runPrevious('import', path('export'), '--url', empty.url);
+    expect(await keysOf(empty)).to.deep.equal(keys);
   });
 
   it('finishes an earlier upgrade on a replica that still waits for that', async () => {
