@@ -13,6 +13,7 @@ import {
   rewindSqliteDatabase,
   SqliteStore,
 } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { pageBytesIn } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
 import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
 import type { Store } from '../../../lib/storage/table/store.ts';
@@ -163,7 +164,7 @@ describe('SqliteStore', () => {
     expect(store.sizeBytes()).to.be.above(5_000_000);
     await store.apply([log.write(...keys.slice(10).map((key) => del(key)))]);
     const { sizeBytes } = await store.exportSnapshot(join(directory, 'copy.sqlite'));
-    expect(store.sizeBytes()).to.be.within(sizeBytes, 2 * sizeBytes);
+    expect(store.sizeBytes()).to.be.within(pageBytesIn(sizeBytes), 2 * sizeBytes);
   });
 
   it('gives the disk back what deletes have freed, and the WAL when nothing comes after a checkpoint (slow)', async () => {
