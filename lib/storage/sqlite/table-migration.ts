@@ -96,9 +96,9 @@ export function schemaOfFormat(database: Database): Map<string, string> {
     Object.entries(SCHEMA).filter(([name]) => format >= (FIRST_FORMAT[name] ?? 1)),
   );
   if (format < 2 || format >= 14) return schema;
-  if (format < 13 || hasObject(database, DEADLINE_INDEX_NAME))
+  if (format < 13 || hasObject(database, DEADLINE_INDEX_NAME)) {
     schema.set(DEADLINE_INDEX_NAME, DEADLINE_INDEX);
-  else schema.set(BUCKET_INDEX_NAME, BUCKET_INDEX);
+  } else schema.set(BUCKET_INDEX_NAME, BUCKET_INDEX);
   return schema;
 }
 

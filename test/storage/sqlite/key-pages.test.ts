@@ -19,8 +19,9 @@ describe('listing a damaged row', () => {
     it(`fails with the detail ${detail}, unless the page ends before the row`, () => {
       const database = new SqliteDatabase(':memory:');
       createSchema(database, TEST_CLUSTER_ID);
-      for (const key of ['a', 'b'])
+      for (const key of ['a', 'b']) {
         prepareRowInsert(database)({ key, value: '100', lsn: 1, expiresAtMs: null });
+      }
       database.exec("UPDATE kv SET value = '900' WHERE key = 'b'");
       const page = { bounds: boundsOf({}), nowMs: NOW_MS, detail, isReverse: false, delimiter: undefined };
       const list = (limit: number) => readKeyPage(database, { ...page, limit, bytesMax: 99, prefix: '' });
@@ -55,8 +56,9 @@ describe('listing keys while few have expired', () => {
       .flatMap((sql) => database.prepare<[], { detail: string }>(`EXPLAIN QUERY PLAN ${sql}`).all())
       .filter(({ detail }) => / kv| expiry_blocks/.test(detail));
     expect(steps).to.have.length.above(5);
-    for (const { detail } of steps)
+    for (const { detail } of steps) {
       expect(detail).to.match(/^SEARCH \w+ USING (COVERING INDEX|INTEGER PRIMARY KEY)/);
+    }
     expect(queries.join()).to.not.include('IS NOT TRUE');
     database.close();
   });

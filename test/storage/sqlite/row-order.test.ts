@@ -72,6 +72,7 @@ describe('listing keys in row order', () => {
     const property = fc.asyncProperty(rows, fc.constantFrom('', 'a', 'é'), async (list, prefix) => {
       const { database, reads, insert } = newTable();
       for (const row of list) insert.run(...row);
+      database.exec(BOUND_BLOCKS);
       const range = { bounds: boundsOf({ prefix }), nowMs: NOW_MS, throughLsn: 10 };
       const pages = [];
       for await (const found of keysInRowOrder(reads, { ...range, limit: 3 }, 7)) pages.push(found);
