@@ -1,22 +1,28 @@
+import { statSync } from 'node:fs';
 import { globalAgent } from 'node:http';
 import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
+import { formatOf } from '../../lib/storage/sqlite/table-migration.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
 import { CallInjection } from '../faults/torture/faults/call-fault.ts';
 import { POWER_REQUIREMENTS, cutPower } from '../faults/torture/faults/power.ts';
+import { makeTemporaryDirectory } from '../env/temporary-directory.ts';
 import { LoopDisk } from '../faults/torture/rig/loop-disk.ts';
 import { Workbench } from '../faults/torture/rig/workbench.ts';
-import { BACK_TO_FORMAT_8 } from '../storage/sqlite/worn-table.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { NodeProcess } from '../support/node-process.ts';
-import { requires } from '../support/requires.ts';
+import { BEFORE_CHECKSUMS, checkOut, isInHistory } from '../support/previous-version.ts';
+import { LAUNCHER } from '../support/program.ts';
+import { requires, skipNaming } from '../support/requires.ts';
 
 const KEY_COUNT = 20_000;
-/** The new index takes more writes than this. */
+/** The migration writes each of its files more often than this. */
 const NTH_WRITE = 60;
 
-describe('a node whose table has an old index of expiry times', () => {
+describe('a node whose table is of release 1.2.0', () => {
+  let checkout: Awaited<ReturnType<typeof makeTemporaryDirectory>> | undefined;
+  let old: string;
   let workbench: Workbench;
   let cluster: TestCluster;
   let disk: LoopDisk;
@@ -24,14 +30,21 @@ describe('a node whose table has an old index of expiry times', () => {
   let dataDirectory: string;
   let table: string;
 
-  beforeEach(async function () {
+  before(async function () {
     requires(this, ...POWER_REQUIREMENTS, 'strace');
+    if (!isInHistory(BEFORE_CHECKSUMS)) skipNaming(this, 'needs release 1.2.0, which a shallow clone lacks');
+    checkout = await makeTemporaryDirectory();
+    old = checkOut(BEFORE_CHECKSUMS, checkout.path);
+  });
+  after(() => checkout?.remove());
+
+  beforeEach(async () => {
     workbench = Workbench.open();
     cluster = await TestCluster.create();
     disk = await LoopDisk.make(workbench, 'disk');
     dataDirectory = join(disk.mountPoint, 'a');
     table = join(dataDirectory, 'gen-000001/store.sqlite');
-    node = await cluster.start('a', { 'data-dir': dataDirectory });
+    node = await cluster.start('a', { 'data-dir': dataDirectory }, old);
     const lines = Array.from({ length: KEY_COUNT }, (_, index) => ({
       key: `s/${index}`,
       value: 'v',
@@ -44,44 +57,80 @@ describe('a node whose table has an old index of expiry times', () => {
     });
     expect(await imported.text()).to.include('"done"');
     expect(await node.stop()).to.equal(0);
-    new SqliteDatabase(table).exec(`PRAGMA synchronous = FULL; ${BACK_TO_FORMAT_8}`).close();
   });
   afterEach(async () => {
     await cluster?.dispose();
     workbench?.close();
   });
 
+  /** Starts this release, and freezes it after its n-th write to the file. */
+  async function freezeAtWrite(nth: number, file: string): Promise<NodeProcess> {
+    const { launcher, injection } = CallInjection.prepare(
+      { calls: 'write', nth, effect: 'stop' },
+      [file],
+      workbench,
+    );
+    const options = { name: 'a', dataDirectory, port: node.port, flags: {}, launcher };
+    const struck = new NodeProcess({ ...options, environment: process.env, agent: globalAgent });
+    cluster.nodes.push(struck);
+    struck.launch();
+    await injection.struck(60_000);
+    return struck;
+  }
+
+  async function expectAllKeysWith(program: string): Promise<void> {
+    node.program = program;
+    await node.restart();
+    expect((await node.request('GET', '/keys?prefix=s/&count=true')).body).to.equal(`${KEY_COUNT}`);
+    expect(await node.get('s/0')).to.equal('v');
+  }
+
+  async function expectMigration(): Promise<void> {
+    await expectAllKeysWith(LAUNCHER);
+    const written = await fetch(`${node.url}/set/brief?ttl=100ms`, { method: 'POST', body: 'x' });
+    const query = `key=brief&after=${written.headers.get('shiplog-position')}&limit=1&wait=60s`;
+    expect(await (await fetch(`${node.url}/watch?${query}`)).text()).to.include('"deleted":"expired"');
+    expect(await node.stop()).to.equal(0);
+    const verified = await shiplog(['verify', dataDirectory]);
+    expect(verified.code, verified.stderr).to.equal(0);
+    const database = new SqliteDatabase(table);
+    const format = formatOf(database);
+    database.close();
+    expect(format).to.equal(14);
+  }
+
   for (const [step, suffix] of [
-    ['is built', '-wal'],
-    ['is checkpointed', ''],
+    ['written', '-wal'],
+    ['checkpointed', ''],
   ] as const) {
-    it(`loses nothing if the power fails while its new index ${step}`, async () => {
-      const fault = { calls: 'write', nth: NTH_WRITE, effect: 'stop' } as const;
-      const { launcher, injection } = CallInjection.prepare(fault, [table + suffix], workbench);
-      const options = { name: 'a', dataDirectory, port: node.port, flags: {}, launcher };
-      const struck = new NodeProcess({ ...options, environment: process.env, agent: globalAgent });
-      cluster.nodes.push(struck);
-      struck.launch();
-      await injection.struck(60_000);
+    it(`loses nothing if the power fails while the checksums are ${step}`, async () => {
+      const struck = await freezeAtWrite(NTH_WRITE, table + suffix);
       await cutPower([disk]);
       await struck.kill();
       await disk.mountAgain();
-
-      await node.restart();
-      expect((await node.request('GET', '/keys?prefix=s/&count=true')).body).to.equal(`${KEY_COUNT}`);
-      const written = await fetch(`${node.url}/set/brief?ttl=100ms`, { method: 'POST', body: 'x' });
-      const query = `key=brief&after=${written.headers.get('shiplog-position')}&limit=1&wait=60s`;
-      expect(await (await fetch(`${node.url}/watch?${query}`)).text()).to.include('"deleted":"expired"');
-      expect(await node.stop()).to.equal(0);
-      const verified = await shiplog(['verify', dataDirectory]);
-      expect(verified.code, verified.stderr).to.equal(0);
-      const database = new SqliteDatabase(table);
-      const indexes = database
-        .prepare("SELECT name FROM sqlite_schema WHERE name LIKE 'kv_by%'")
-        .pluck()
-        .all();
-      database.close();
-      expect(indexes).to.deep.equal(['kv_by_expiry_bucket']);
+      await expectMigration();
     });
   }
+
+  it('still starts with 1.2.0 after kills and a full disk during the migration', async () => {
+    // Each page takes two writes to the WAL, and the rows fill more than 100 pages.
+    const nths = [1, 100].map((first) => first + Math.floor(100 * Math.random()));
+    for (const nth of nths) await (await freezeAtWrite(nth, `${table}-wal`)).kill();
+    await expectAllKeysWith(old).catch((cause: unknown) => {
+      throw new Error(`after kills at the writes ${nths.join()}`, { cause });
+    });
+    expect(await node.stop()).to.equal(0);
+
+    // The disk fills up after the migration has found enough room.
+    const struck = await freezeAtWrite(NTH_WRITE, `${table}-wal`);
+    await disk.fill(0);
+    struck.thaw();
+    expect(await struck.ended(60_000)).to.not.equal(0);
+    expect(struck.stderr).to.match(/needs \d+ free bytes.*did not take them/);
+    expect(statSync(`${table}-wal`, { throwIfNoEntry: false })?.size ?? 0).to.equal(0);
+    disk.makeRoom();
+    await expectAllKeysWith(old);
+    expect(await node.stop()).to.equal(0);
+    await expectMigration();
+  });
 });

@@ -11,6 +11,9 @@ export interface Release {
   readonly commit: string;
 }
 
+/** The last release whose table has format 13. */
+export const BEFORE_CHECKSUMS: Release = { version: '1.2.0', commit: '94bfe758' };
+
 const RELEASE_HEADING = /^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm;
 
 /** Returns the releases from 1.0.0 on, newest first. Their commits come from CHANGELOG.md, since a clone may lack tags. */
