@@ -27,7 +27,9 @@ export function readDeadlineSlice(
     )
     .raw()
     .all(JSON.stringify(blocks), beforeMs);
-  return { deadlines: rows.flat(), next: blocks[blockCount - 1] };
+  const deadlines = [];
+  for (const row of rows) deadlines.push(row[0], row[1]);
+  return { deadlines, next: blocks[blockCount - 1] };
 }
 
 export function readDueRows(database: Database, { rowIds, untilMs }: DueRowsRequest): readonly DueRow[] {

@@ -22,7 +22,7 @@
 import type { Database } from 'better-sqlite3';
 import { isUtf8 } from 'node:buffer';
 import { rmSync } from 'node:fs';
-import { DiskFullError, messageOf } from '../../base/errors.ts';
+import { DiskFullError, isDiskFull, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { bytesLacking, freeBytesBeside } from '../../env/disk/free-bytes.ts';
 import type { Value } from '../../protocol/value.ts';
@@ -50,10 +50,14 @@ const FIRST_FORMAT: Readonly<Record<string, number>> = {
 };
 
 /**
- * Every row goes through the WAL. A full page splits when its rows grow, which adds up to this share of the table
- * to both the WAL and the database file.
+ * Every row goes through the WAL. A full page splits when its rows grow, which usually adds up to this share of the
+ * table to both the WAL and the database file.
  */
-const GROWTH_SHARE = 0.25;
+const GROWTH_SHARE = 0.1;
+/** The table doubles if each page was exactly full with two rows. */
+const GROWTH_SHARE_MAX = 1;
+/** So much of a transaction may still be in SQLite's page cache, and not in its WAL. */
+const CACHE_BYTES = 16 * MIB;
 /** SQLite keeps a copy of the pages that a statement changes, so each one takes only a slice of the rows. */
 const SLICE_ROWS_MAX = 512;
 const SLICE_BYTES_MAX = 8 * MIB;
@@ -64,7 +68,7 @@ const SPARE_BYTES = MIB;
 interface Step {
   readonly what: string;
   readonly isNeeded: (database: Database) => boolean;
-  /** The most space that the step's rows take, on the data's disk and in the temporary directory together. */
+  /** The space that the step's rows usually take, on the data's disk and in the temporary directory together. */
   readonly neededBytes: (database: Database) => number;
   readonly run: (database: Database) => void;
 }
@@ -127,9 +131,11 @@ export function migrateTable(database: Database, onStep: (what: string) => void)
       step.run(database);
     }
   } catch (error) {
-    if (!/^SQLITE_(FULL|CANTOPEN|IOERR_GETTEMPPATH)/.test(sqliteCodeOf(error, database.name))) throw error;
+    const code = sqliteCodeOf(error, database.name);
+    if (!isDiskFull(error) && !/^SQLITE_(FULL|CANTOPEN|IOERR_GETTEMPPATH)/.test(code)) throw error;
     const places = "the data's disk or the temporary directory (TMPDIR)";
-    throw noRoom(neededBytes, `${places} did not take them (${messageOf(error)})`);
+    const bytesMax = neededBytes + Math.ceil(2 * (GROWTH_SHARE_MAX - GROWTH_SHARE) * tableBytes);
+    throw noRoom(bytesMax, `${places} did not take them (${messageOf(error)})`);
   }
   onStep("copying SQLite's WAL into the table");
   try {
@@ -161,6 +167,12 @@ function completeSchema(database: Database): void {
     if (!hasObject(database, name)) database.exec(sql);
   }
   migrateRows(database);
+  // There is no way back after the commit, so the checkpoint must have room too.
+  const tableBytes = tableBytesOf(database);
+  const leftBytes = bytesLacking(database.name, tableBytes) + Math.min(CACHE_BYTES, tableBytes);
+  if (freeBytesBeside(database.name) < leftBytes) {
+    throw new DiskFullError(`the table grows to ${tableBytes} bytes`);
+  }
   database.pragma(`user_version = ${TABLE_FORMAT}`);
 }
 

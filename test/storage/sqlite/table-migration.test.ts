@@ -211,7 +211,20 @@ describe('the migration of a table', () => {
     expect(inFile(layoutOf)).to.deep.equal(layout);
   });
 
-  for (const name of ['format 8', 'format 2 without auto-vacuum'] as const) {
+  // Two such rows fill a page exactly, so their checksums double the table. The WAL fits at first, but its checkpoint does not.
+  const twoRowsPerPage = `UPDATE kv SET key = printf('%08d', rowid), value = printf('%.2023c', 'v'), expires_at_ms = NULL;
+    ${BACK_TO_FORMAT_13}; VACUUM`;
+  for (const [name, script, rowCount, freeBytes, shortage] of [
+    ['format 8', OLD_TABLES['format 8'], 100_000, 2e6, "the data's disk has \\d+"],
+    [
+      'format 2 without auto-vacuum',
+      OLD_TABLES['format 2 without auto-vacuum'],
+      100_000,
+      2e6,
+      "the data's disk has \\d+",
+    ],
+    ['full pages', twoRowsPerPage, 2_000, 10e6, '.*the table grows'],
+  ] as const) {
     it(`leaves a table of ${name} alone on a full disk, and succeeds with the bytes that it names (slow)`, async function () {
       requires(this, 'root', 'mount');
       const mountPoint = join(directory.path, 'mount');
@@ -219,18 +232,18 @@ describe('the migration of a table', () => {
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=32M', 'tmpfs', mountPoint]);
       try {
         path = join(mountPoint, 'table.sqlite');
-        create(OLD_TABLES[name], 100_000);
+        create(script, rowCount);
         const layout = inFile(layoutOf);
         const leaveFree = (bytes: number): void => {
           rmSync(join(mountPoint, 'filler'), { force: true });
           writeFileSync(join(mountPoint, 'filler'), Buffer.alloc(freeBytesBeside(path) - bytes));
         };
-        leaveFree(2_000_000);
+        leaveFree(freeBytes);
         const error = await rejectionOf(SqliteStore.open({ path }));
         expect(error).to.be.instanceOf(DiskFullError);
         expect(inFile(layoutOf)).to.deep.equal(layout);
 
-        const [, neededBytes] = /needs (\d+) free bytes, but the data's disk has \d+/.exec(error.message)!;
+        const [, neededBytes] = new RegExp(`needs (\\d+) free bytes, but ${shortage}`).exec(error.message)!;
         // SQLite's shared memory takes a little before the migration measures.
         leaveFree(Number(neededBytes) + 65_536);
         await (await SqliteStore.open({ path })).close();
