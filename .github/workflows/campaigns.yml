@@ -23,7 +23,7 @@ jobs:
           - power-cut,power-cut-xfs,power-cut-btrfs,power-cut-steps
           - sync-order,io-error,disk-full,early-streaming,short-write,read-only,too-many-files,damage
           - long-absence,failover-ack-1,failover-ack-local,failover-ack-step,chaos,chaos-ack-step
-          - auto-failover-2,auto-failover-3,gateway,switchover-storm
+          - auto-failover-2,auto-failover-3,gateway,switchover-storm,bit-flips
           - network-packets,network-bytes,pause,slow-disk,slow-reader,clock
           - fuzz
           - endurance

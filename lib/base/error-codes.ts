@@ -190,5 +190,5 @@ export function refusalFor(error: {
 }): Refusal | undefined {
   if (error.code === 'bad-config') return undefined;
   if (SPACE_CODES.includes(error.code)) return 'space';
-  return REQUEST_STATUSES.includes(error.status) ? 'request' : undefined;
+  return REQUEST_STATUSES.includes(error.status) || error.code === 'row-damaged' ? 'request' : undefined;
 }

@@ -8,6 +8,7 @@ import { Broadcast } from '../base/async/broadcast.ts';
 import { acknowledgementRules } from '../cluster/acknowledgement-rules.ts';
 import { AutoFailover } from '../cluster/auto-failover/auto-failover.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
+import { TableRepair } from '../cluster/bootstrap/table-repair.ts';
 import { ControlLoop } from '../cluster/control/control-loop.ts';
 import { DeferredSaves } from '../cluster/deferred-saves.ts';
 import { EpochChanges } from '../cluster/epochs/epoch-changes.ts';
@@ -245,6 +246,7 @@ function failoverPolicyOf(
 function controlLoopOf(parts: Coordination, policy: FailoverPolicy, options: AssemblyOptions): ControlLoop {
   const { node, role, coordinator, generation } = parts;
   const deferredSaves = new DeferredSaves(parts);
+  const tableRepair = new TableRepair(parts);
   return new ControlLoop({
     clock: node.environment.clock,
     logger: node.logger,
@@ -253,6 +255,7 @@ function controlLoopOf(parts: Coordination, policy: FailoverPolicy, options: Ass
     policy,
     runHousekeeping: () => {
       deferredSaves.retry();
+      tableRepair.attempt();
       generation.current?.ackBoundKeeper.beginPause();
       options.sampleChecks();
     },

@@ -35,7 +35,7 @@ export interface FailoverStatus {
   readonly successorId?: string | undefined;
   /**
    * The fault that makes this node too unhealthy to be the primary, if any. The kinds are `disk-hung`,
-   * `disk-full`, `disk-slow`, `table-locked` and `no-arbiter`.
+   * `disk-full`, `disk-slow`, `table-locked`, `table-damaged` and `no-arbiter`.
    */
   readonly sickness?: { readonly kind: string; readonly reason: string } | undefined;
   /** The latest leader record that this node knows, or null if it knows none. */

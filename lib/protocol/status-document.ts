@@ -74,7 +74,11 @@ export interface NodeStatus {
   /** This node's bounds for eviction. */
   readonly bounds?: readonly BoundStatus[];
   /** Whether the table is damaged, meaning that its rows differ from what was written to the log. */
-  readonly table: TableStatus & { readonly reason: string | null };
+  readonly table: TableStatus & {
+    readonly reason: string | null;
+    /** The keys of the damaged rows, if there are any. Only an admin gets them. */
+    readonly damagedKeys?: readonly string[];
+  };
   /** The names of the salvage files. */
   readonly salvage: readonly string[];
   readonly log: { readonly segments: number; readonly bytes: number; readonly firstLsn: number };

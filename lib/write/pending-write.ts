@@ -4,6 +4,11 @@ import type { DiskShortage } from '../storage/disk-reserve.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import { PagedChange } from './pages/paged-change.ts';
 import { type Decision, type GroupView, type QueueEntry, operationsOf } from './queue-entry.ts';
+import { isPageKey } from '../protocol/pages.ts';
+import { isDamage } from '../storage/table/table-damage.ts';
+
+/** Stands for a damaged row, so that a write can heal it. As a page, it counts as altered. */
+const DAMAGED_ROW = { value: '' };
 
 /** A write that is about to join its group, as the commit checks see it. */
 export class PendingWrite {
@@ -61,16 +66,23 @@ export class PendingWrite {
   }
 
   #compareRows(): PagedChange {
+    const operations = operationsOf(this.#decision);
     const rowBefore: PagedChange['rowBefore'] = (key) => {
       const last = this.group.unsyncedWriteOf(key);
-      if (last === undefined) return this.#table.storedRow(key);
-      return last.kind === 'put' ? last : undefined;
+      if (last !== undefined) return last.kind === 'put' ? last : undefined;
+      try {
+        return this.#table.storedRow(key);
+      } catch (error) {
+        // Any other row may be a root that still needs the pages which this write deletes.
+        const mayBeUnknown = isPageKey(key) || operations.some((operation) => operation.key === key);
+        if (isDamage(error) && mayBeUnknown) return DAMAGED_ROW;
+        throw error;
+      }
     };
     const existsBefore = (key: string): boolean => {
       const last = this.group.unsyncedWriteOf(key);
       return last === undefined ? this.#table.hasStoredRow(key) : last.kind === 'put';
     };
-    const operations = operationsOf(this.#decision);
     this.#decision = { ...this.#decision, operations };
     return new PagedChange(
       operations,

@@ -7,6 +7,7 @@ import type { RowContent } from '../protocol/row.ts';
 import type { OperationsCommit } from './commit-request.ts';
 import { keysOf } from './locks/held-write.ts';
 import { type Decision, type QueueEntry, type GroupView, unwritten } from './queue-entry.ts';
+import { unlessDamaged } from '../storage/table/table-damage.ts';
 
 /** A write whose effect depends on the data: deletes, increments, touches and conditions. */
 export class QueuedOperations implements QueueEntry {
@@ -73,7 +74,7 @@ export class QueuedOperations implements QueueEntry {
       const isWritten =
         operation !== undefined &&
         (guard?.(operation, (each) => group.unsyncedWriteOf(each)) ??
-          (operation.kind === 'put' || 'isForced' in operation || present() !== undefined));
+          (operation.kind === 'put' || 'isForced' in operation || mayExist(present)));
       if (!isWritten) {
         lsns.push(null);
         continue;
@@ -107,6 +108,11 @@ export class QueuedOperations implements QueueEntry {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));
     return isAffected ? group.endLsn : group.afterLsn;
   }
+}
+
+/** A delete heals a damaged row, so such a row counts. */
+function mayExist(read: () => RowContent | undefined): boolean {
+  return unlessDamaged(() => read() !== undefined, true);
 }
 
 /** @throws ShiplogError `batch-too-large`. */

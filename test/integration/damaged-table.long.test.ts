@@ -2,6 +2,8 @@ import { spawnSync } from 'node:child_process';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { connect } from '../../lib/client/index.ts';
+import { changeTable, damageRow, flipKey } from '../support/damage-row.ts';
 import { LAUNCHER } from '../support/program.ts';
 
 describe('a table that somebody has changed behind the back of its node', () => {
@@ -12,39 +14,102 @@ describe('a table that somebody has changed behind the back of its node', () => 
   });
   afterEach(() => cluster.dispose());
 
-  it('is found while the replica runs, named, and replaced; its readiness does not change', async () => {
-    const primary = await cluster.start('primary');
-    const replica = await cluster.start('replica', { follow: primary.url });
+  async function startPair(): Promise<readonly [NodeProcess, NodeProcess]> {
+    const primary = await cluster.start('primary', { 'cache-bytes': 0 });
+    const replica = await cluster.start('replica', { 'cache-bytes': 0, follow: primary.url });
     await primary.fill(500);
-    await eventually(async () => (await verdictOf(replica)) === 'sound');
-    expect(shiplog('verify', primary.url, replica.url)).to.include({ status: 0 });
+    await primary.set('unique-key', 'right');
+    await replica.digest(await primary.visibleLsn());
+    await primary.digest(await primary.visibleLsn());
+    return [primary, replica];
+  }
 
-    const database = new SqliteDatabase(await replica.databasePath());
-    expect(database.prepare("UPDATE kv SET value = 'forged' WHERE key = 'key77'").run().changes).to.equal(1);
-    database.close();
-    const { status, stderr } = shiplog('verify', primary.url, replica.url);
-    expect(status).to.equal(5);
-    expect(stderr)
-      .to.include(`${replica.url} has rows that differ from what it has written`)
-      .and.include('the nodes differ');
-    expect(stderr).not.to.include(`${primary.url} has rows`);
+  async function expectEqual(...nodes: readonly NodeProcess[]): Promise<void> {
+    for (const node of nodes) await eventually(async () => (await verdictOf(node)) === 'sound');
+    expect(shiplog('verify', ...nodes.map(({ url }) => url))).to.include({ status: 0 });
+  }
 
-    expect(await verdictOf(replica)).to.equal('damaged');
-    expect(replica.stderr).to.include("this node's table is damaged").and.include('shiplog rejoin URL');
+  it('repairs different rows on both nodes from each other', async () => {
+    const [primary, replica] = await startPair();
+    changeTable(await primary.databasePath(), "UPDATE kv SET value = 'forged' WHERE key = 'key1'");
+    changeTable(await replica.databasePath(), "UPDATE kv SET digest = digest + 2 WHERE key = 'key2'");
+    for (const [node, key, value] of [
+      [primary, 'key1', '1'],
+      [replica, 'key2', '2'],
+    ] as const) {
+      expect((await node.request('GET', `/get/${key}?read=any`)).body).to.include('row-damaged');
+      await eventually(async () =>
+        (await node.request('GET', '/metrics')).body.includes('\nshiplog_table_repairs_total 1\n'),
+      );
+      expect(await node.get(key)).to.equal(value);
+      await eventually(() => node.stderr.includes('repaired a damaged row from a peer'));
+      expect(node.stderr)
+        .to.include("this node's table is damaged")
+        .and.not.include('differ from the primary');
+    }
+    await expectEqual(primary, replica);
+  });
+
+  it('fetches a new copy for a flipped index, but first gives the primary the row that only it has', async () => {
+    const [primary, replica] = await startPair();
+    await replica.stop();
+    flipKey(await replica.databasePath(), 'unique-key', 'index');
+    changeTable(await primary.databasePath(), "UPDATE kv SET value = 'forged' WHERE key = 'key1'");
+    await replica.restart();
+    await eventually(async () => !(await replica.databasePath()).includes('gen-000001'));
+    await expectEqual(primary, replica);
+    expect([await replica.get('unique-key'), await primary.get('key1')]).to.deep.equal(['right', '1']);
+  });
+
+  it('is only reported if it differs from the primary with sound rows, and is replaced by a rejoin', async () => {
+    const [primary, replica] = await startPair();
+    await damageRow(replica, 'key77', 'forged');
     await eventually(async () => (await primary.status()).followers[0]?.table.verdict === 'damaged');
+    expect(shiplog('verify', primary.url, replica.url)).to.include({ status: 5 });
+    expect(replica.stderr).to.include("this node's table is damaged").and.include('shiplog rejoin URL');
     expect((await replica.request('GET', '/readyz')).status).to.equal(200);
     expect((await replica.request('GET', '/metrics')).body).to.include('\nshiplog_table_sound 0\n');
     expect((await replica.request('GET', '/metrics')).body).to.include('{check="table",verdict="failed"} 1');
 
     expect(shiplog('rejoin', replica.url, '--yes')).to.include({ status: 0 });
-    await eventually(
-      async () =>
-        (await replica.request('GET', '/readyz')).status === 200 && (await verdictOf(replica)) === 'sound',
-      20_000,
-    );
+    await expectEqual(primary, replica);
     expect((await replica.request('GET', '/metrics')).body).to.include('{check="table",verdict="ok"} 1');
     expect(await replica.get('key77')).to.equal('77');
-    expect(shiplog('verify', primary.url, replica.url)).to.include({ status: 0 });
+  });
+
+  it('fails only the damaged keys of a lone node, names them, and lets a write, a delete and an undo heal them', async () => {
+    const node = await cluster.start('primary', { 'cache-bytes': 0 });
+    await node.fill(10);
+    const { visible } = (await node.status()).positions;
+    await node.set('key3', 'later');
+    await node.digest(await node.visibleLsn());
+    changeTable(
+      await node.databasePath(),
+      "UPDATE kv SET value = 'forged' WHERE key IN ('key1', 'key2', 'key3')",
+    );
+    const client = connect(node.url);
+    const reads = ['key0', 'key1', 'key2', 'key3', 'key4'].map((key) =>
+      client.get(key).catch(({ code }: { code: string }) => code),
+    );
+    expect(await Promise.all(reads)).to.deep.equal(['0', 'row-damaged', 'row-damaged', 'row-damaged', '4']);
+    expect((await node.status()).table.damagedKeys).to.have.members(['key1', 'key2', 'key3']);
+    expect(node.stderr).not.to.include('key1');
+    for (const target of ['/snapshot', '/export']) {
+      expect((await node.request('GET', target)).body, target).to.include('row-damaged');
+    }
+    expect((await node.request('POST', '/incr/key1')).status).to.equal(503);
+
+    expect(shiplog('undo', '--url', node.url, '--to', visible, '--prefix', 'key3', '--yes')).to.include({
+      status: 0,
+    });
+    await node.set('key1', 'new');
+    await node.delete('key2');
+    expect(await Promise.all(['key1', 'key2', 'key3'].map((key) => node.get(key)))).to.deep.equal([
+      'new',
+      undefined,
+      '3',
+    ]);
+    await eventually(async () => (await verdictOf(node)) === 'sound');
   });
 
   it('is found by the next reading of the table, also on a primary', async () => {

@@ -34,6 +34,7 @@ import { rowIdOf, scansOf, sizedRowsOf } from './memory-scans.ts';
 import { boundsOf } from '../../lib/protocol/key-range.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
 import { ExpirySchedule } from '../../lib/storage/table/expiry-schedule.ts';
+import { TableDamage } from '../../lib/storage/table/table-damage.ts';
 
 /** One state of the table. Never changed: each transaction makes the next one. */
 interface TableState {
@@ -65,6 +66,8 @@ export class MemoryStore implements Store {
   /** What the last checkpoint made safe, then each transaction since. A crash leaves one of them. */
   #states: TableState[];
   readonly #expiries = new ExpirySchedule(this);
+  /** Its rows can't be damaged. */
+  readonly damage = new TableDamage();
   #metered: readonly string[] = [];
   #applying = false;
   #pinning = false;
@@ -227,6 +230,10 @@ export class MemoryStore implements Store {
       this.#digestBase === undefined ? null : sum === addDigests(this.#digestBase, digestChange);
     this.#digestBase ??= addDigests(sum, -digestChange);
     return { ...this.rollingDigest!, rowCount: rows.size, isSound };
+  }
+
+  repairRow(): Promise<boolean> {
+    return Promise.resolve(false);
   }
 
   async checkpoint(): Promise<LogPoint | undefined> {

@@ -11,6 +11,9 @@ import { type NodeAnswer, lacksAccess, waitsForCluster } from './status-survey.t
 import { readableDuration } from '../../base/readable-units.ts';
 import { remarksOnUpgrade } from './upgrade-state.ts';
 
+/** `--json` has the others. */
+const DAMAGED_KEYS_SHOWN = 10;
+
 export const STATUS_HEADING: readonly string[] = [
   'node',
   'role',
@@ -94,7 +97,10 @@ function remarksOf(url: string, status: StatusDocument): string[] {
   }
   if (table.verdict === 'damaged') {
     remarks.push(`the table of ${name} is damaged since ${table.position}: ${table.reason}`);
-    if (!takesWrites(status)) {
+    for (const key of table.damagedKeys?.slice(0, DAMAGED_KEYS_SHOWN) ?? []) {
+      remarks.push(`  damaged key: ${JSON.stringify(key)}`);
+    }
+    if (!takesWrites(status) && table.damagedKeys === undefined) {
       remarks.push(
         `  to replace this node's data with the primary's: ${commandLine(['shiplog', 'rejoin', url], {})}`,
       );

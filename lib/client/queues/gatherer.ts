@@ -219,7 +219,7 @@ function unchanged(result: unknown): unknown {
  */
 function maySucceedInParts(error: unknown): boolean {
   if (!isShiplogError(error) || error.code === 'bad-config') return false;
-  if (error.code === 'prefix-required') return true;
+  if (error.code === 'prefix-required' || error.code === 'row-damaged') return true;
   return httpStatusOf(error) === 413 || [400, 406, 409, 429].includes(error.status);
 }
 

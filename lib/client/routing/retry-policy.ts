@@ -39,6 +39,8 @@ export function decideRetry({ error, isWrite, isUrlConfirmed, mayLackRoute }: Fa
   }
   if (!isShiplogError(error)) return 'fail';
   if (error.code === 'bad-config') return 'skip-url';
+  // Waiting for a repair would use up the time of the other calls that share the request.
+  if (error.code === 'row-damaged') return 'skip-url';
   if (mayLackRoute === true && (httpStatusOf(error) === 404 || error.code === 'read-only-replica')) {
     return 'skip-url';
   }

@@ -1,5 +1,5 @@
 /**
- * Notices that this node's disk hangs, is slow or is full, or that another process has locked the table. It
+ * Notices that this node's disk hangs, is slow or is full, or that the table is locked or needs a new copy. It
  * takes samples, so the write path pays nothing.
  *
  * A commit may also stall because SQLite is busy, and load is not a fault. So a stalled commit only starts a
@@ -54,6 +54,7 @@ export class DiskWatch {
   get fault(): HealthFault | undefined {
     if (this.isHung) return 'disk-hung';
     if (this.#isFull) return 'disk-full';
+    if (this.#dependencies.generation.engine?.tableHealth.needsCopy === true) return 'table-damaged';
     if (this.#dependencies.generation.engine?.isLockedOut === true) return 'table-locked';
     return this.slowShare >= SLOW_SHARE_MIN ? 'disk-slow' : undefined;
   }

@@ -93,6 +93,8 @@ export class Resignation {
   /** Resigns if a holder is clearly fitter. Returns the time until the next call is due. */
   async becauseOf(fault: HealthFault): Promise<number> {
     const { node, logger, facts } = this.#dependencies;
+    // The roles can't swap back and forth over this fault, because a node with a damaged table is no successor.
+    if (fault === 'table-damaged') this.#cooldownEndMs = Number.NEGATIVE_INFINITY;
     const successor = this.#choose('sickness');
     if (successor === undefined) return TICK_MS;
     logger.warn('handing over to a fitter node', { successor: successor.name, reason: HEALTH_FAULTS[fault] });

@@ -54,6 +54,11 @@ export interface OwnData {
   readonly salvagedAfterLsn: number | null;
   /** If true, the old database and log stay on disk for the operator after the snapshot is installed. */
   readonly isKept: boolean;
+  /**
+   * True if the node can go on with this data. It does so if the upstream's table is damaged, because it may have
+   * the only good copy of the upstream's damaged rows.
+   */
+  readonly isUsable?: boolean;
 }
 
 /** Each snapshot that was downloaded in vain doubles the pause. */
@@ -92,6 +97,7 @@ export class Bootstrap {
    * Downloads a new table and log (a "generation"), and retries until that succeeds. Resolves with undefined
    * if `stop` is called first.
    * @throws ShiplogError `other-cluster` or `history-diverged`. Retrying would not fix these.
+   * @throws ShiplogError `row-damaged`: see `OwnData.isUsable`.
    */
   run(): Promise<Current | undefined> {
     const running = this.#tryUntilDone();
@@ -107,7 +113,7 @@ export class Bootstrap {
         return await this.#attempt();
       } catch (error) {
         if (this.#stopping.signal.aborted) return undefined;
-        if (isFailedAssertion(error)) throw error;
+        if (isFailedAssertion(error) || this.#goesBackAfter(error)) throw error;
         if (isShiplogError(error, 'other-cluster') || isShiplogError(error, 'history-diverged')) throw error;
         // Record the failure, unless it is a timeout. Before a download times out, it has already reported
         // why each of its attempts failed, and that reason is more useful.
@@ -118,6 +124,10 @@ export class Bootstrap {
       }
     }
     return undefined;
+  }
+
+  #goesBackAfter(error: unknown): boolean {
+    return this.#options.own?.isUsable === true && isShiplogError(error, 'row-damaged');
   }
 
   #noteFailure(reason: string | undefined, cause: unknown): void {
@@ -146,7 +156,10 @@ export class Bootstrap {
       ...environment,
       logger,
       signal,
-      onStalled: (reason, refusal) => this.#noteFailure(reason, refusal),
+      onStalled: (reason, refusal) => {
+        this.#noteFailure(reason, refusal);
+        if (this.#goesBackAfter(refusal)) attempt.abort(refusal);
+      },
       onBegin: async (description) => {
         this.#refuseOtherCluster(description.clusterId, upstreamUrl);
         this.#refuseOlder(description, description.epoch, upstreamUrl);

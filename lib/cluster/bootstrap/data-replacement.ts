@@ -104,7 +104,7 @@ export class DataReplacement implements ReplacementApi {
     const { tail, isUnacknowledged } = await judgeTail(node, engine, { forkLsn, primary });
     // A rewind keeps the table and the log up to the fork, so it is of no use if one of them is damaged.
     const isDamaged =
-      engine.tableHealth.finding?.isSound === false || directory.identity.fence?.isDamage === true;
+      engine.tableHealth.distrust !== undefined || directory.identity.fence?.isDamage === true;
     const plan =
       tail?.keys === undefined || isDamaged
         ? undefined
@@ -162,11 +162,12 @@ export class DataReplacement implements ReplacementApi {
   }
 
   /**
-   * Replaces a replica's damaged table with a snapshot. The old table and log stay on disk.
+   * Replaces a replica's damaged table with a snapshot.
    *
    * No operations need to be saved in a salvage file: the primary has everything in this replica's log.
+   * @param isKept true to leave the old table and log on disk afterwards.
    */
-  async replaceTable(): Promise<void> {
+  async replaceTable({ isKept } = { isKept: true }): Promise<void> {
     const { node, directory, role, generation, upstream } = this.#options;
     // Refuse to replace the table while the primary is unreachable. The node would be stuck waiting for a
     // snapshot, and during that wait it can neither serve reads nor be promoted.
@@ -185,10 +186,10 @@ export class DataReplacement implements ReplacementApi {
     }
     const engine = generation.engine!;
     node.logger.warn(
-      "this node's table is damaged: it fetches the primary's data, and keeps its old data aside",
+      `this node's table is damaged: it fetches the primary's data${isKept ? ', and keeps its old data aside' : ''}`,
       { generation: directory.current!.generation.name },
     );
-    this.#own = ownDataOf(engine, engine.wal.end.lsn);
+    this.#own = { ...ownDataOf(engine, engine.wal.end.lsn), isKept, isUsable: true };
     role.apply('reseed');
   }
 
@@ -290,15 +291,20 @@ export class DataReplacement implements ReplacementApi {
    *
    * - If the snapshot is from another history or cluster, the node reopens its old data and waits for an
    *   operator.
+   * - If the upstream's table is damaged too, the node reopens its old data and follows again.
    * - After any other error, the node enters the state `failed`.
    */
   async #handleFailure(error: unknown): Promise<void> {
-    const { directory, fencing } = this.#options;
+    const { directory, book, role, fencing } = this.#options;
     const isForeign = isShiplogError(error, 'history-diverged') || isShiplogError(error, 'other-cluster');
-    if (!isForeign || this.#isCancelled) return this.#failUnlessStopping(error);
+    const isRefused = isShiplogError(error, 'row-damaged');
+    if (!(isForeign || isRefused) || this.#isCancelled) return this.#failUnlessStopping(error);
     try {
       if (directory.current !== undefined) await this.#open();
-      await fencing.diverge(error.message, error.code);
+      if (isForeign) return await fencing.diverge(error.message, error.code);
+      if (!this.#isCancelled) {
+        role.apply(book.hasVotedForPeer ? 'snapshot-installed-promised' : 'snapshot-installed');
+      }
     } catch (cause) {
       this.#failUnlessStopping(cause);
     }

@@ -1,12 +1,13 @@
 /**
  * Both sides of `POST /peer/rows`. A node that rewinds its table names the keys of its tail and the LSN of the
  * fork. The primary answers with the rows of these keys that were last written at or before the fork.
+ * A node that repairs a damaged row asks any peer for that key, whenever it was written.
  */
 import * as v from 'valibot';
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, assert } from '../../base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../base/limits.ts';
-import { WHOLE_NUMBER, validated } from '../../base/schema.ts';
+import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
@@ -51,12 +52,30 @@ const ANSWER = v.object({
   /** The answer covers this many of the request's first keys. */
   keyCount: WHOLE_NUMBER,
   rows: v.array(ROW),
+  /** The epoch of `end`. A node states it only if it vouches for its rows, which 1.2.0 can't. */
+  epochId: v.optional(ID),
+  /** True if the node checks its rows, and knows of no damage. */
+  isSound: v.optional(v.boolean()),
 });
 
 export interface SharedRows {
   readonly rows: readonly KeyedRow[];
   /** The positions of the primary's log at which the pages of rows were read. */
   readonly readAt: readonly LogPoint[];
+}
+
+export type RowsAnswer = v.InferOutput<typeof ANSWER>;
+
+/**
+ * Sends one request. Its answer covers at least the first key.
+ * @throws ShiplogError, TransportError.
+ */
+export async function askForRows(
+  calls: PeerCalls,
+  url: string,
+  request: v.InferOutput<typeof REQUEST>,
+): Promise<RowsAnswer> {
+  return checkedAnswer(await calls.ask(url, ROWS_PATH, request, ANSWER_MS_MAX, ANSWER_BYTES_MAX), request);
 }
 
 /**
@@ -76,10 +95,9 @@ export async function fetchSharedRows(
   let doneCount = 0;
   do {
     const request = { forkLsn, keys: pageOf(keys, doneCount) };
-    const asking = calls.ask(url, ROWS_PATH, request, ANSWER_MS_MAX, ANSWER_BYTES_MAX);
-    const content = await unlessAborted(asking, signal);
+    const answer = await unlessAborted(askForRows(calls, url, request), signal);
     signal.throwIfAborted();
-    const answer = checkedAnswer(content, request);
+    assert(answer !== undefined, 'only an abort ends the wait without an answer');
     for (const row of answer.rows) characters += row.key.length + row.value.length;
     if (characters > ROW_CHARACTERS_MAX) {
       throw new ShiplogError('value-too-large', "the rows of the tail's keys are too large for memory");
@@ -102,10 +120,7 @@ function pageOf(keys: readonly string[], start: number): string[] {
   return page;
 }
 
-function checkedAnswer(
-  content: unknown,
-  { forkLsn, keys }: v.InferOutput<typeof REQUEST>,
-): v.InferOutput<typeof ANSWER> {
+function checkedAnswer(content: unknown, { forkLsn, keys }: v.InferOutput<typeof REQUEST>): RowsAnswer {
   const answer = validated(ANSWER, content);
   const unanswered = new Set(keys.slice(0, answer?.keyCount));
   const isValid =
@@ -136,7 +151,7 @@ export class SharedRowsRoute {
       );
     }
     await this.#readableEngine().prefetchFromDisk(asked.keys);
-    const { table, wal } = this.#readableEngine();
+    const { table, wal, tableHealth } = this.#readableEngine();
     const rows: v.InferInput<typeof ROW>[] = [];
     let keyCount = 0;
     let characters = 0;
@@ -148,7 +163,9 @@ export class SharedRowsRoute {
       characters += key.length + row.value.length;
       if (characters >= PAGE_CHARACTERS) break;
     }
-    return this.#tracked(peerAnswer({ end: wal.end, keyCount, rows }));
+    const epochId = tableHealth.distrust === undefined ? wal.history.current?.id : undefined;
+    const isSound = tableHealth.finding?.isSound !== false;
+    return this.#tracked(peerAnswer({ end: wal.end, keyCount, rows, epochId, isSound }));
   }
 
   /** Drops the oldest unread answer if there are too many. A peer that never reads would fill the memory. */

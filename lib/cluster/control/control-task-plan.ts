@@ -4,7 +4,7 @@ import type { AutoFailoverFacts, AutoFailoverTask } from '../failover-policy.ts'
 import { type RoleState, commitsWrites } from '../role-machine.ts';
 
 export type ControlTask =
-  /** Saves what a full disk has held up, renews the ack bound, and samples the node's checks. */
+  /** Saves what a full disk has held up, repairs the table, renews the ack bound, and samples the node's checks. */
   | 'upkeep'
   /** Asks the peers for their states. A primary looks for a rival, and any other node for the primary. */
   | 'poll'

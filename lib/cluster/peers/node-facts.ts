@@ -163,10 +163,9 @@ export class NodeFacts {
     return this.#options.directory.identity.fence?.isDamage === true;
   }
 
-  /** Describes the damage that a check has found in this node's table, if any. */
+  /** Says why this node's table as a whole can't be trusted, if so. */
   get tableDamage(): string | null {
-    const finding = this.#options.generation.engine?.tableHealth.finding;
-    return finding?.isSound === false ? finding.reason : null;
+    return this.#options.generation.engine?.tableHealth.distrust ?? null;
   }
 
   // ——— the upstream ———

@@ -7,6 +7,7 @@ export const HEALTH_FAULTS = {
   'disk-full': 'its disk is full',
   'disk-slow': 'its disk takes half a second or more for a small write',
   'table-locked': 'another process has locked its table',
+  'table-damaged': 'its table is damaged, and needs a new copy',
   'no-arbiter': "it can't use the arbiter, and writes wait for that",
 } as const;
 

@@ -63,6 +63,10 @@ const COUNTERS = {
   ],
   readsServed: ['shiplog_reads_served_total', 'Reads of a key that this node answered.'],
   keysExpired: ['shiplog_keys_expired_total', 'Expired keys that this node deleted as the primary.'],
+  tableRepairs: [
+    'shiplog_table_repairs_total',
+    "Damaged rows that this node replaced with a peer's, and new copies of its table that it began to fetch.",
+  ],
   pagesSwept: ['shiplog_pages_swept_total', 'Orphaned pages that this node deleted as the primary.'],
   nearCacheHits: [
     'shiplog_near_cache_hits_total',

@@ -40,14 +40,18 @@ function showWelcome(ctx: HttpContext, { node }: RouteOptions): void {
   showText(ctx, 200, welcomePage(node.report.status()));
 }
 
-async function showStatus(ctx: HttpContext, { node: { report } }: RouteOptions): Promise<void> {
+async function showStatus(ctx: HttpContext, { node }: RouteOptions): Promise<void> {
+  const { report } = node;
   const { grant } = ctx.state;
   const status = grant.isLimited
     ? limitedStatusOf(await report.freshStatus(), grant)
     : await fullStatus(report, ctx);
   ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
+  const namesKeys = !grant.isLimited && hasScope(ctx, 'admin') && status.table.verdict === 'damaged';
+  const damagedKeys = namesKeys ? node.admin.damagedKeys() : [];
   const shown = {
     ...status,
+    ...(damagedKeys.length > 0 && { table: { ...status.table, damagedKeys } }),
     ...((grant.isLimited || !hasScope(ctx, 'client-read')) && { mayReadAllKeys: false }),
     ...(!hasScope(ctx, 'client-write') && { mayWrite: false }),
   };

@@ -124,12 +124,9 @@ export class StateChecks implements CheckSource {
   }
 
   #damage(): CheckFailure | undefined {
-    const finding = this.#dependencies.generation.engine?.tableHealth.finding;
-    if (finding?.isSound !== false) return undefined;
-    return {
-      cause: finding.reason ?? 'its table is damaged',
-      remedy: 'run shiplog rejoin on this node; if it is the primary, promote a sound replica first',
-    };
+    const health = this.#dependencies.generation.engine?.tableHealth;
+    const remedy = health?.remedy;
+    return remedy === undefined ? undefined : { cause: health!.finding!.reason!, remedy };
   }
 
   #foreignLock(): CheckFailure | undefined {

@@ -23,6 +23,7 @@ import {
 import type { HistoryListener, HistoryRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
 import { hashOfValue } from '../../protocol/renewal.ts';
+import { unlessDamaged } from '../../storage/table/table-damage.ts';
 
 export interface KeyHistoryDependencies {
   readonly past: Past;
@@ -92,7 +93,7 @@ export class KeyHistory {
   async #rowAt(lsn: number): Promise<StoredRow | undefined> {
     const { past, table } = this.#dependencies;
     const { key } = this.#request;
-    const current = table.storedRow(key);
+    const current = unlessDamaged(() => table.storedRow(key), undefined);
     if (current !== undefined && current.lsn <= lsn) return current;
     const snapshot = past.snapshots.find((each) => each.lsn >= lsn);
     for await (const [row] of snapshot?.rows(boundsOfKey(key)) ?? []) {
@@ -165,7 +166,7 @@ export class KeyHistory {
     const { past, table } = this.#dependencies;
     const { key } = this.#request;
     const bounds = boundsOfKey(key);
-    yield table.storedRow(key)?.value;
+    yield unlessDamaged(() => table.storedRow(key)?.value, undefined);
     const before = past.snapshots.findLast((each) => each.lsn < lsn);
     const after = past.snapshots.find((each) => each.lsn >= lsn);
     for (const snapshot of [before, after]) {

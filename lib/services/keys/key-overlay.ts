@@ -61,6 +61,7 @@ export class KeyOverlay {
       this.keys.add(key);
       const { isPut, expiresAtMs } = operation;
       if (!isPut || (expiresAtMs ?? Infinity) <= nowMs) continue;
+      if (needsValues) table.renewedValues.checkPending(key, lsn);
       this.rows.push({ key, lsn, expiresAtMs, value: needsValues ? operation.readValue() : '' });
       if (head !== undefined && this.rows.length === 2 * head.count) this.#narrow(search, head.count);
     }

@@ -16,6 +16,7 @@ import type { Engine } from '../../storage/engine.ts';
 import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
 import { visitWrites } from '../past/logged-writes.ts';
 import type { Past } from '../past/past.ts';
+import { unlessDamaged } from '../../storage/table/table-damage.ts';
 
 export interface PageRestorerDependencies {
   readonly engine: Engine;
@@ -73,7 +74,12 @@ export class PageRestorer {
     for (let start = 0; start < level.length; start += TURN_PAGES) {
       const keys = level.slice(start, start + TURN_PAGES);
       await engine.prefetchFromDisk(keys);
-      for (const key of keys) this.#accept(key, engine.table.storedRow(key)?.value);
+      for (const key of keys) {
+        this.#accept(
+          key,
+          unlessDamaged(() => engine.table.storedRow(key)?.value, undefined),
+        );
+      }
       await nextTurn(clock);
     }
   }

@@ -11,6 +11,8 @@ export interface KeyFacts {
   readonly old: StoredRow | null;
   /** The key's row now, or null if the key is missing or has expired. */
   readonly current: StoredRow | null;
+  /** True if the key's row is damaged. `current` is then null. */
+  readonly isDamaged?: boolean;
   /** True if a client has written the key after the last write that is taken back. */
   readonly isWrittenLater: boolean;
   /** True if the key is missing because the primary has evicted it. */
@@ -29,13 +31,17 @@ export interface UndoDecision {
 }
 
 export function decideUndo(
-  { key, old, current, isWrittenLater, isEvicted, sparesLocks }: KeyFacts,
+  { key, old, current, isDamaged = false, isWrittenLater, isEvicted, sparesLocks }: KeyFacts,
   nowMs: number,
 ): UndoDecision {
   const wanted = unlessExpired(old, nowMs);
   // This check comes before that of later writes. So a repeated undo counts the keys that the first attempt
   // has written as unchanged.
-  if (isSameValue(wanted?.value, current?.value) && wanted?.expiresAtMs === current?.expiresAtMs) {
+  if (
+    !isDamaged &&
+    isSameValue(wanted?.value, current?.value) &&
+    wanted?.expiresAtMs === current?.expiresAtMs
+  ) {
     return { outcome: wanted === old ? 'unchanged' : 'expired' };
   }
   if (sparesLocks && (isLock(key, current) || isLock(key, wanted))) return { outcome: 'lock' };

@@ -18,6 +18,7 @@ import { PageRestorer, type PageRestorerDependencies, type RestoredPages } from 
 import { sparesLocks } from './spared-locks.ts';
 import { type KeyFacts, type UndoDecision, decideUndo, unlessExpired } from './undo-decision.ts';
 import { UndoTally } from './undo-tally.ts';
+import { unlessDamaged } from '../../storage/table/table-damage.ts';
 
 export interface UndoWriterDependencies extends Omit<PageRestorerDependencies, 'commit'> {
   /** The memory for the keys and old values of one slice. */
@@ -122,8 +123,10 @@ export class UndoWriter {
     const { key, isWrittenLater, isEvicted } = changed;
     const nowMs = table.nowMs();
     // `storedRow` leaves the row cache to the keys that clients read.
-    const current = mayExist(changed) ? unlessExpired(table.storedRow(key) ?? null, nowMs) : null;
-    const facts = { key, old, current, isWrittenLater, isEvicted, sparesLocks: this.#sparesLocks };
+    const stored = mayExist(changed) ? unlessDamaged(() => table.storedRow(key), 'damaged') : undefined;
+    const isDamaged = stored === 'damaged';
+    const current = isDamaged ? null : unlessExpired(stored ?? null, nowMs);
+    const facts = { key, old, current, isDamaged, isWrittenLater, isEvicted, sparesLocks: this.#sparesLocks };
     const { outcome, operation } = decideUndo(facts, nowMs);
     this.#batch.keyCount += 1;
     this.#batch.length += (old?.value.length ?? 0) + (current?.value.length ?? 0);

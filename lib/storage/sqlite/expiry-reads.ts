@@ -2,7 +2,7 @@
 import type { Database } from 'better-sqlite3';
 import type { DeadlineSlice, DeadlineSliceRequest, DueRow, DueRowsRequest } from '../table/scans.ts';
 import { BLOCK_ROWS, IN_BLOCK } from './expiry-blocks.ts';
-import { DamagedRowError } from './row-checksum.ts';
+import { DamagedRowError } from '../table/table-damage.ts';
 import { UNCHECKED_FIELDS, type UncheckedRow, checkedRow } from './row-columns.ts';
 
 /**

@@ -4,18 +4,9 @@
  * It is `digestOfRow`, cut to a signed 32-bit number so that SQLite stores it in four bytes. The lowest bit marks a
  * binary value. Such a row has all other bits inverted too, so a flip of that bit alone does not pass.
  */
-import { ShiplogError } from '../../base/errors.ts';
 import { type KeyedRow, type WrittenRow, digestOfRow } from '../../protocol/row.ts';
 import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
-
-export class DamagedRowError extends ShiplogError {
-  readonly key: string;
-
-  constructor(key: string) {
-    super('row-damaged', `the stored row of the key ${JSON.stringify(key)} does not match its checksum`);
-    this.key = key;
-  }
-}
+import { DamagedRowError } from '../table/table-damage.ts';
 
 /** @param digest the row's `digestOfRow`. */
 export function checksumOf(digest: number, isBinary: boolean): number {

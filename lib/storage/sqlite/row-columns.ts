@@ -6,7 +6,8 @@
  */
 import type { Database } from 'better-sqlite3';
 import type { KeyedRow, WrittenRow } from '../../protocol/row.ts';
-import { checkRow, checksumOfRow } from './row-checksum.ts';
+import { DamagedRowError } from '../table/table-damage.ts';
+import { checkRow, checksumOfRow, marksBinary } from './row-checksum.ts';
 
 /** The SQL expression that gives a row's `Value`. */
 export const VALUE_FIELD = 'CASE WHEN digest & 1 THEN CAST(value AS BLOB) ELSE value END';
@@ -35,8 +36,18 @@ export type UncheckedRow<More extends unknown[] = []> = readonly [
 /** @throws DamagedRowError */
 export function checkedRow(key: string, columns: UncheckedRow<unknown[]>): KeyedRow {
   const row = { key, value: columns[0], lsn: columns[1], expiresAtMs: columns[2] };
-  checkRow(row, columns[3]);
+  checkedDigest(row, columns[3]);
   return row;
+}
+
+/**
+ * Works like `checkRow` for the result of `VALUE_FIELD`. One bit tells SQLite's text from its bytes, and a long
+ * value has the same digest as either.
+ */
+export function checkedDigest(row: KeyedRow, checksum: number): number {
+  const hasItsType = marksBinary(checksum) ? Buffer.isBuffer(row.value) : typeof row.value === 'string';
+  if (!hasItsType) throw new DamagedRowError(row.key);
+  return checkRow(row, checksum);
 }
 
 /** The SQL expression for the bytes of a row's key and value. SQLite need not read the value for it. */
@@ -52,10 +63,14 @@ export type RowParameters = readonly [
   value: WrittenRow['value'],
   lsn: number,
   expiresAtMs: number | null,
-  checksum: number,
+  checksum: number | null,
 ];
 
-export function parametersOf({ key, value, lsn, expiresAtMs }: WrittenRow, checksum: number): RowParameters {
+/** @param checksum null for a row that is known to be damaged. */
+export function parametersOf(
+  { key, value, lsn, expiresAtMs }: WrittenRow,
+  checksum: number | null,
+): RowParameters {
   return [key, value, lsn, expiresAtMs, checksum];
 }
 

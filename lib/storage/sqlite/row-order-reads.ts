@@ -9,6 +9,7 @@ import type {
   StoredKeys,
   StoredKeysRequest,
 } from '../table/scans.ts';
+import { damagedIndex } from './key-index.ts';
 import { WITHIN_BOUNDS } from './key-pages.ts';
 import { rangeWorthReading } from './row-usage-scan.ts';
 import { readAppliedState } from './schema.ts';
@@ -32,18 +33,21 @@ export function readRowIds(database: Database, { bounds: { low, high }, countMax
   })();
 }
 
+/** The caller deletes these keys, and a flipped one may be another row's. So the index has to confirm each. */
 export function readKeysOfRows(
   database: Database,
   { rowIds, nowMs, throughLsn }: KeysOfRowsRequest,
 ): KeysOfRows {
   return database.transaction(() => {
     const keys = database
-      .prepare<unknown[], string>(
-        'SELECT key FROM kv NOT INDEXED WHERE rowid IN (SELECT value FROM json_each(?)) ' +
+      .prepare<unknown[], string | null>(
+        'SELECT (SELECT entry.key FROM kv AS entry WHERE entry.key = kv.key AND +entry.rowid = kv.rowid) ' +
+          'FROM kv NOT INDEXED WHERE rowid IN (SELECT value FROM json_each(?)) ' +
           'AND lsn <= ? AND (expires_at_ms <= ?) IS NOT TRUE',
       )
       .pluck()
       .all(JSON.stringify(rowIds), throughLsn, nowMs ?? null);
+    if (!keys.every((key) => key !== null)) throw damagedIndex();
     return { lsn: readAppliedState(database).lsn, keys: keys.filter((key) => !isPageKey(key)) };
   })();
 }

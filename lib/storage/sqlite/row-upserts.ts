@@ -1,5 +1,6 @@
 /** Inserts or updates rows of the table `kv`, many with each statement. */
 import type { Database, Statement } from 'better-sqlite3';
+import { damagedIndex } from './key-index.ts';
 import { ROW_COLUMNS, ROW_VALUES, type RowParameters } from './row-columns.ts';
 
 /** With one statement per row, the overhead of calling SQLite would take a third of the time. */
@@ -19,15 +20,22 @@ export class RowUpserts {
     this.#upsertMany = database.prepare<[Parameter[]]>(upsertOf(ROWS_PER_STATEMENT));
   }
 
-  /** Writes a row now or at the next `flush`. Until then, no key may be added twice. */
+  /**
+   * Writes a row now or at the next `flush`. Until then, no key may be added twice.
+   * @throws DamagedTableError if a row id belongs to another key. So does `flush`.
+   */
   add(rowId: number, row: RowParameters): void {
     if (this.#waiting.push(rowId, ...row) < ROWS_PER_STATEMENT * PARAMETERS_PER_ROW) return;
-    this.#upsertMany.run(this.#waiting);
+    if (this.#upsertMany.run(this.#waiting).changes < ROWS_PER_STATEMENT) throw damagedIndex();
     this.#waiting = [];
   }
 
   flush(): void {
-    while (this.#waiting.length > 0) this.#upsertOne.run(this.#waiting.splice(0, PARAMETERS_PER_ROW));
+    while (this.#waiting.length > 0) {
+      if (this.#upsertOne.run(this.#waiting.splice(0, PARAMETERS_PER_ROW)).changes === 0) {
+        throw damagedIndex();
+      }
+    }
   }
 
   /** Drops the rows that are not written yet. */
@@ -49,6 +57,6 @@ function upsertOf(rowCount: number): string {
   );
   return (
     `INSERT OR FAIL INTO kv(rowid, ${ROW_COLUMNS.join(', ')}) VALUES ${rows.join(', ')} ` +
-    `ON CONFLICT(rowid) DO UPDATE SET ${changes.join(', ')}`
+    `ON CONFLICT(rowid) DO UPDATE SET ${changes.join(', ')} WHERE key = excluded.key`
   );
 }

@@ -11,7 +11,7 @@ import { RunFile } from '../../env/sort/run-file.ts';
 import type { KeyBounds } from '../../protocol/key-range.ts';
 import { RECORD_KIND, addRowRecord } from '../table/row-record.ts';
 import { WITHIN_BOUNDS } from './key-pages.ts';
-import { marksBinary } from './row-checksum.ts';
+import { checkRow, hashedValueOf, marksBinary } from './row-checksum.ts';
 import { keepFewPages } from './sqlite-connection.ts';
 import { runScan } from './sqlite-scans.ts';
 
@@ -25,6 +25,8 @@ export interface RowSortOptions {
   readonly path: string;
   /** The default is all rows. */
   readonly bounds?: KeyBounds | undefined;
+  /** Ends the sort with DamagedRowError at a row that does not match its checksum. */
+  readonly checksRows?: boolean;
   /** Sees each row before it is sorted, and may throw to end the sort. */
   readonly onRow?: (key: Buffer, rowId: number) => void;
 }
@@ -55,7 +57,7 @@ const NUMBERS = 'octet_length(key), lsn, expires_at_ms, digest, rowid';
  */
 export async function sortRows(
   database: Database,
-  { path, bounds, onRow }: RowSortOptions,
+  { path, bounds, checksRows = false, onRow }: RowSortOptions,
 ): Promise<SortedRows> {
   keepFewPages(database);
   const sort = newSort(database, path);
@@ -67,9 +69,18 @@ export async function sortRows(
       const [bytes, keyBytes, lsn, expiresAtMs, checksum, rowId] = row;
       if (bytes === null) continue;
       const key = bytes.subarray(0, keyBytes);
-      const kind = marksBinary(checksum) ? RECORD_KIND.binary : RECORD_KIND.text;
+      const value = bytes.subarray(keyBytes);
+      const isBinary = marksBinary(checksum);
+      if (checksRows) {
+        checkRow({ key: key.toString(), value: hashedValueOf(value, isBinary), lsn, expiresAtMs }, checksum);
+      }
       onRow?.(key, rowId);
-      addRowRecord(sort, key, { kind, lsn, expiresAtMs, value: bytes.subarray(keyBytes) });
+      addRowRecord(sort, key, {
+        kind: isBinary ? RECORD_KIND.binary : RECORD_KIND.text,
+        lsn,
+        expiresAtMs,
+        value,
+      });
       if (sort.isFull) await sort.spill();
     }
     return { sort, rowCount: usesIndex ? runScan(database, 'countRows', undefined) : scannedCount };

@@ -4,6 +4,7 @@
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { DiskFullError, ShiplogError, isErrorCode, messageOf } from '../../base/errors.ts';
+import { DamagedRowError, DamagedTableError } from '../table/table-damage.ts';
 import {
   CLOSE_MESSAGE,
   type StoreCallMessage,
@@ -98,6 +99,8 @@ export class StoreThread {
     if (reply.outcome === 'running') return call?.onStep?.(reply.step);
     this.#pending.delete(reply.id);
     if (reply.outcome === 'done') call?.resolve(reply.result as never);
+    else if (reply.outcome === 'damaged-row') call?.reject(new DamagedRowError(reply.key));
+    else if (reply.outcome === 'damaged-table') call?.reject(new DamagedTableError(reply.reason));
     else call?.reject(errorOf(reply.code, reply.message));
   }
 

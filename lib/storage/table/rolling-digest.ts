@@ -10,6 +10,9 @@
  * Writes continue during a scan. If the scan has already read the written row, the write corrects the scan's
  * sum. Otherwise the scan will read the new content anyway.
  *
+ * A damaged row counts with the hash that it had when it was sound. If that hash is not remembered, the digest is
+ * unknown until a scan finds all rows sound. So damage never makes an intact replica differ from its primary.
+ *
  * The hashes are of rows and not of the stream of changes, because a scan could not verify the latter.
  *
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
@@ -34,16 +37,18 @@ export interface DigestSums {
 }
 
 export class RollingDigest {
-  readonly #readRow: (rowId: number) => number;
+  readonly #readRow: (rowId: number) => number | undefined;
   readonly #remembered = new RememberedRows();
   #sums: DigestSums = { all: undefined, scanned: 0 };
   #allChange = 0;
   #scannedChange = 0;
   /** The id of the last row that the current table scan has read, or 0 between scans. */
   #scannedRowId = 0;
+  /** True if the current scan's sum lacks the hash of a damaged row. */
+  #isScanSpoiled = false;
 
-  /** @param readRow returns the digest of a row as the table currently stores it. */
-  constructor(readRow: (rowId: number) => number) {
+  /** @param readRow returns the digest of a row as the table currently stores it, or undefined if it is damaged. */
+  constructor(readRow: (rowId: number) => number | undefined) {
     this.#readRow = readRow;
   }
 
@@ -51,7 +56,7 @@ export class RollingDigest {
     return this.#scannedRowId;
   }
 
-  /** The committed digest in hex. Null until the first scan has finished. */
+  /** The committed digest in hex. Null while it is unknown. */
   get text(): string | null {
     return this.#sums.all === undefined ? null : formatDigest(this.#sums.all);
   }
@@ -64,7 +69,9 @@ export class RollingDigest {
     const isScanned = rowId <= this.#scannedRowId;
     // The first scan has not added this row's old content, and will add the new one.
     if (this.#sums.all === undefined && !isScanned) return;
-    const change = digest - (isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId));
+    const before = isNew ? 0 : this.#remembered.get(rowId) || this.#readRow(rowId);
+    if (before === undefined) return this.discard();
+    const change = digest - before;
     this.#allChange += change;
     if (isScanned) this.#scannedChange += change;
     this.#remembered.set(rowId, digest);
@@ -88,18 +95,37 @@ export class RollingDigest {
     this.#remembered.clear();
   }
 
-  /** Adds a row that the scan has read. */
-  scan(rowId: number, digest: number): void {
-    if (this.#sums.all === undefined) this.#remembered.set(rowId, digest);
-    this.#scannedChange += digest;
-    this.#scannedRowId = rowId;
+  /** Makes the digest unknown until the end of the next scan that begins. */
+  discard(): void {
+    this.#sums = { ...this.#sums, all: undefined };
+    this.#isScanSpoiled = true;
   }
 
-  /** Returns whether the scanned rows add up to the digest, or null for the first scan. */
+  beginScan(): void {
+    this.#sums = { ...this.#sums, scanned: 0 };
+    this.#scannedChange = 0;
+    this.#scannedRowId = 0;
+    this.#isScanSpoiled = false;
+  }
+
+  /**
+   * Adds a row that the scan has read.
+   * @param digest undefined if the row is damaged.
+   */
+  scan(rowId: number, digest: number | undefined): void {
+    this.#scannedRowId = rowId;
+    const isKnown = this.#sums.all !== undefined;
+    const counted = digest ?? (isKnown ? this.#remembered.get(rowId) : 0);
+    if (counted === 0) return this.discard();
+    if (!isKnown) this.#remembered.set(rowId, counted);
+    this.#scannedChange += counted;
+  }
+
+  /** Returns whether the scanned rows add up to the digest, or null if the digest was unknown. */
   endScan(): boolean | null {
     this.settle();
     const { all, scanned } = this.#sums;
-    this.#sums = { all: all ?? scanned, scanned: 0 };
+    this.#sums = { all: this.#isScanSpoiled ? undefined : (all ?? scanned), scanned: 0 };
     this.#scannedRowId = 0;
     return all === undefined ? null : all === scanned;
   }

@@ -29,6 +29,7 @@ export class TableScrubber {
   #nextScan: Promise<RowsCheck> | undefined;
   /** The number of callers that wait in `check`. While there are any, scans do not pause. */
   #waiterCount = 0;
+  #isScanDue = false;
 
   constructor(options: TableScrubberOptions) {
     this.#options = options;
@@ -49,6 +50,19 @@ export class TableScrubber {
     } finally {
       this.#waiterCount -= 1;
     }
+  }
+
+  /** Adds a scan to the regular ones, unless those are turned off. */
+  scanSoon(): void {
+    const { clock, intervalMs } = this.#options;
+    if (intervalMs === 0 || this.#isScanDue) return;
+    this.#isScanDue = true;
+    sleep(clock, FIRST_DELAY_MS, this.#stopping.signal)
+      .then(() => {
+        this.#isScanDue = false;
+        return this.#queueScan();
+      })
+      .catch(() => {});
   }
 
   async #run(): Promise<void> {

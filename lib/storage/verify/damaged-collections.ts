@@ -7,7 +7,7 @@ import { WITHIN_BOUNDS } from '../sqlite/key-pages.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
 
 /** The SQL condition for a row that is a collection, or a page of one. */
-export const IS_COLLECTION = `substr(CAST(value AS BLOB), 1, ${COLLECTION_MARK.length}) = x'${Buffer.from(COLLECTION_MARK).toString('hex')}'`;
+const IS_COLLECTION = `substr(CAST(value AS BLOB), 1, ${COLLECTION_MARK.length}) = x'${Buffer.from(COLLECTION_MARK).toString('hex')}'`;
 
 /** @param rootKeys has the key of each row that names pages, in any order. */
 export function findDamagedCollections(

@@ -4,7 +4,9 @@
  *
  * - If the last write is a put, the row must have the put's LSN, expiry time and value.
  * - If the last write is a delete, the row must not exist.
- * - If the log has no write of the key, the row must be older than the log. Its value cannot be checked.
+ * - If the log has no write of the key, the row must be older than the log.
+ *
+ * Each row must also match its checksum, unless the table has an older format.
  *
  * To limit memory use, a log with very many keys is verified in several passes, each of which reads the log and the
  * table. A hash of each key decides which pass checks that key.
@@ -12,14 +14,16 @@
 import { crc32 } from 'node:zlib';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
-import { VALUE_FIELD } from '../sqlite/row-columns.ts';
+import { VALUE_FIELD, checkedDigest } from '../sqlite/row-columns.ts';
+import { TABLE_FORMAT } from '../sqlite/schema.ts';
+import { formatOf } from '../sqlite/table-migration.ts';
+import { unlessDamaged } from '../table/table-damage.ts';
 import { decodeOperations } from '../../protocol/operation-codec.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
 import { type KeyedRow, formatDeadline } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
 import { type FrameRecord, SegmentReader } from '../wal/segment-reader.ts';
 import type { Segment } from '../wal/segment.ts';
-import { IS_COLLECTION } from './damaged-collections.ts';
 import type { FindingList } from './finding.ts';
 import { type LastWrite, LoggedWrites, hashOf, isWrite } from './logged-writes.ts';
 
@@ -54,17 +58,16 @@ export interface TableVerification {
   readonly rowCount: number;
   /** The rows that match the last write of their key in the log. */
   readonly checkedCount: number;
-  /** The rows that are older than the log, and so could not be checked. */
+  /** The rows that are older than the log, and so could not be compared with it. */
   readonly olderCount: number;
   /** The keys whose last write is a delete, and that correctly have no row. */
   readonly deletedCount: number;
 }
 
 interface Row extends Omit<KeyedRow, 'value'> {
-  /**
-   * The row's value. Null if values are not compared, or if the row is older than the log and no collection.
-   */
+  /** Null if values are not compared. */
   readonly value: Value | null;
+  readonly checksum: number;
 }
 
 export async function verifyTable(options: TableVerificationOptions): Promise<TableVerification> {
@@ -130,22 +133,28 @@ function compareRows(
   lastWrites: LoggedWrites,
   counts: { -readonly [Name in keyof TableVerification]: TableVerification[Name] },
 ): void {
-  const value = comparesValues
-    ? `CASE WHEN lsn > ${startLsn} OR ${IS_COLLECTION} THEN ${VALUE_FIELD} END`
-    : 'NULL';
+  const value = comparesValues ? VALUE_FIELD : 'NULL';
+  const hasChecksums = comparesValues && formatOf(database) === TABLE_FORMAT;
   const rows = database.prepare<[], Row>(
-    `SELECT key, lsn, expires_at_ms AS expiresAtMs, ${value} AS value FROM kv NOT INDEXED`,
+    `SELECT key, lsn, expires_at_ms AS expiresAtMs, ${value} AS value, digest AS checksum FROM kv NOT INDEXED`,
   );
   for (const row of rows.iterate()) {
     if (!isInPass(row.key)) continue;
     counts.rowCount += 1;
     if (hasIndex(row.value ?? undefined)) onRoot?.(row.key);
     const last = lastWrites.take(row.key);
-    const message = last === undefined ? whyUnwritten(row, startLsn, appliedLsn) : whyNotLast(row, last);
+    const message =
+      (last === undefined ? whyUnwritten(row, startLsn, appliedLsn) : whyNotLast(row, last)) ??
+      (hasChecksums ? whyDamaged(row) : undefined);
     if (message !== undefined) findings.add({ about: 'row', key: row.key, message });
     else if (last === undefined) counts.olderCount += 1;
     else counts.checkedCount += 1;
   }
+}
+
+function whyDamaged(row: Row): string | undefined {
+  const digest = unlessDamaged(() => checkedDigest(row as KeyedRow, row.checksum), undefined);
+  return digest === undefined ? 'its row does not match its checksum' : undefined;
 }
 
 /** Returns what is wrong with a row whose key has no write in the log, if anything is. */

@@ -11,6 +11,7 @@ import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { AckPolicy, AckSettings } from '../ack-policy.ts';
 import type { ConditionalOperation, Fill } from '../commit-request.ts';
 import type { ReadKeys } from './unshown-fills.ts';
+import { unlessDamaged } from '../../storage/table/table-damage.ts';
 
 export interface FillRulesOptions {
   readonly table: VisibleTable;
@@ -96,10 +97,10 @@ export class FillRules {
    */
   #isAbsent(key: string): boolean {
     const { table, ackPolicy, settings } = this.#options;
-    return (
+    const isAbsent = (): boolean =>
       table.storedRow(key) === undefined &&
-      ackPolicy.hasReached(table.lastLsnOf(key), ackPolicy.levelOf(undefined, settings()))
-    );
+      ackPolicy.hasReached(table.lastLsnOf(key), ackPolicy.levelOf(undefined, settings()));
+    return unlessDamaged(isAbsent, false);
   }
 
   #isRetry(request: AliasedRequest | undefined): boolean {

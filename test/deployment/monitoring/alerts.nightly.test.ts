@@ -182,7 +182,8 @@ describe('Prometheus, with our configuration and real nodes', () => {
         // The first pass over the rows tells the node what they add up to.
         await b.digest(lsn);
         const database = new Sqlite(await b.databasePath());
-        database.exec("UPDATE kv SET value = 'forged' WHERE key = 'key77'").close();
+        // No peer has this row, so it stays damaged.
+        database.exec("INSERT INTO kv(key, value, lsn) VALUES ('forged', 'x', 1)").close();
         await b.digest(lsn);
       },
       b,

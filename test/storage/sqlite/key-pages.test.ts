@@ -6,7 +6,7 @@ import { countKeys, readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts
 import { indexPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
 import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/scans.ts';
 import { prepareRowInsert } from '../../../lib/storage/sqlite/row-columns.ts';
-import { DamagedRowError } from '../../../lib/storage/sqlite/row-checksum.ts';
+import { DamagedRowError } from '../../../lib/storage/table/table-damage.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 import { BOUND_BLOCKS } from './worn-table.ts';
 

@@ -17,6 +17,7 @@ import { encodeOperations } from '../../../lib/protocol/operation-codec.ts';
 import { put } from '../../support/log-writer.ts';
 import { verifySnapshot } from '../snapshot/snapshot-fixture.ts';
 import { DELETED, createWornTable } from './worn-table.ts';
+import { renewChecksums } from '../../support/damage-row.ts';
 
 describe('the snapshot of a large table', function () {
   this.timeout(120_000);
@@ -107,6 +108,7 @@ describe('the snapshot of a large table', function () {
       database.exec(`WITH RECURSIVE job(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM job WHERE id < 20000)
         INSERT INTO kv SELECT 'job/' || id, printf('%.1900c', 'v'), 1, NULL, NULL FROM job`);
       database.exec("UPDATE kv SET value = 'done'");
+      renewChecksums(database);
     });
     expect(statSync(path).size).to.be.above(PAGE_COPY_BYTES_MIN);
     expect(await exportCopy()).to.equal(false);
@@ -119,6 +121,7 @@ describe('the snapshot of a large table', function () {
       database.exec('DELETE FROM kv');
       database.exec(`WITH RECURSIVE job(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM job WHERE id < 10000)
         INSERT INTO kv SELECT 'job/' || id, printf('%.2050c', 'v'), 1, NULL, NULL FROM job`);
+      renewChecksums(database);
     });
     expect(await exportCopy()).to.equal(true);
     const placesOf = (file: string): unknown =>
@@ -131,8 +134,14 @@ describe('the snapshot of a large table', function () {
 
   it('is vacuumed if the table has damage that a vacuum leaves behind', async () => {
     const damaged = Buffer.from(worn);
-    // This is the parent of a page in the pointer map.
-    damaged[4096 + 5 * 400 + 4]! ^= 1;
+    const leaf = inDatabase(path, (database) =>
+      database
+        .prepare<[], number>("SELECT min(pageno) FROM dbstat WHERE name = 'kv' AND pagetype = 'leaf'")
+        .pluck()
+        .get()!,
+    );
+    // This is the leaf's parent in the pointer map, which begins with page 3.
+    damaged[4096 + 5 * (leaf - 3) + 4]! ^= 1;
     writeFileSync(path, damaged);
     await exportCopy();
     expectSoundCopy();

@@ -26,6 +26,8 @@ import { BINARY } from '../../support/binary-values.ts';
 import { checked, range, storeSuite, TEST_CLUSTER_ID } from './store-suite.ts';
 import type { Batch } from '../../../lib/protocol/operation.ts';
 import { encodeOperations, operationsOf } from '../../../lib/protocol/operation-codec.ts';
+import { DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
+import { renewChecksums } from '../../support/damage-row.ts';
 
 storeSuite('SqliteStore (slow)', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'shiplog-sqlite-store-'));
@@ -420,7 +422,7 @@ describe('SqliteStore', () => {
     expect((await refusal(path)).message).to.match(/file is not a database/);
   });
 
-  it('names the file and says what to do where a damaged page is met, and fails only that read', async () => {
+  it('notes the file where a damaged page is met, and fails only that call', async () => {
     createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
     await (
       await openStore()
@@ -436,9 +438,9 @@ describe('SqliteStore', () => {
     }
     writeFileSync(path, content);
     const store = await openStore();
-    expect(() => range(400).map((index) => store.get(`key ${index}`))).to.throw(
-      `can't read from ${path}: database disk image is malformed (SQLITE_CORRUPT); ` +
-        'where this is the primary, promote a replica first',
+    expect(() => range(400).map((index) => store.get(`key ${index}`))).to.throw(DamagedTableError);
+    expect(store.damage.reason).to.equal(
+      `can't read from ${path}: database disk image is malformed (SQLITE_CORRUPT)`,
     );
     // The end of the turn is the end of its transaction, and that fails once more.
     await new Promise((resolve) => setImmediate(resolve));
@@ -446,9 +448,9 @@ describe('SqliteStore', () => {
     await begun;
     expect(await rejectionOf(digest)).to.include({ code: 'store-failed' });
     const writing = store.apply(range(400).map((index) => log.write(put(`key ${index}`, 'w'.repeat(200)))));
-    expect((await rejectionOf(writing)).message)
-      .to.contain(`can't write to ${path}: `)
-      .and.to.contain('; where this is the primary, promote');
+    expect(await rejectionOf(writing))
+      .to.have.property('reason')
+      .that.contains(`can't write to ${path}: `);
   });
 
   it('refuses a missing file instead of creating one', async () => {
@@ -690,6 +692,7 @@ describe('SqliteStore', () => {
       expect((await checked(store)).isSound).to.equal(true);
       const foreign = new SqliteDatabase(path);
       expect(foreign.prepare(sql).run().changes).to.be.greaterThan(0);
+      renewChecksums(foreign);
       foreign.close();
       expect(await checked(store)).to.include({ isSound: false, digest: rollingDigestOf(log.fold()) });
       await store.apply([

@@ -5,6 +5,7 @@ import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { indexPages } from '../../../lib/storage/sqlite/schema.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
+import { checksumOfRow } from '../../../lib/storage/sqlite/row-checksum.ts';
 
 /** All deleted keys and values, and all renewed values, consist of this text. */
 export const DELETED = 'GONE';
@@ -38,7 +39,7 @@ export function createWornTable(path: string, { rowCount, format = 14 }: WornTab
     if (format < 14) database.exec(format === 8 ? BACK_TO_FORMAT_8 : BACK_TO_FORMAT_13);
     database.prepare('UPDATE applied SET lsn = ?').run(rowCount);
     database.prepare('INSERT INTO epochs VALUES (1, ?, 1, NULL, NULL)').run('e'.repeat(32));
-    const insert = database.prepare('INSERT INTO kv VALUES (?, ?, ?, ?, NULL)');
+    const insert = database.prepare('INSERT INTO kv VALUES (?, ?, ?, ?, ?)');
     const answer = database.prepare("INSERT INTO answers VALUES (?, ?, x'00', 'done', 5)");
     const renew = database.prepare('INSERT INTO renewed VALUES (?, ?, ?)');
     const remove = database.prepare('DELETE FROM kv WHERE key = ?');
@@ -51,7 +52,15 @@ export function createWornTable(path: string, { rowCount, format = 14 }: WornTab
       const name = id + filler.repeat(lsn % 13 === 0 ? 246 : 2);
       const key = [pageKeyOf(id, id), id + PAGE_MARK][lsn % 17] ?? name;
       const valueBytes = lsn % 29 === 0 ? 40 * hash[2]! + 3000 : hash[2]!;
-      insert.run(key, filler.repeat(valueBytes >> 2), lsn, lsn % 4 === 0 ? null : hash.readUIntBE(3, 5));
+      const value = filler.repeat(valueBytes >> 2);
+      const expiresAtMs = lsn % 4 === 0 ? null : hash.readUIntBE(3, 5);
+      insert.run(
+        key,
+        value,
+        lsn,
+        expiresAtMs,
+        format < 14 ? null : checksumOfRow({ key, value, lsn, expiresAtMs }),
+      );
       if (lsn % 5 === 0) answer.run(lsn, hash);
       if (lsn % 11 === 0) renew.run(id, hash[4], DELETED.repeat(20));
       // Later rows reuse the freed pages, so their unused parts hold old data.

@@ -184,6 +184,7 @@ describe('verifyDirectory', () => {
       database.exec(`INSERT INTO kv(key, value, lsn) VALUES ('extra', 'x', ${firstLsn})`);
     });
     expect(messages(await verify(path))).to.have.members([
+      'kept: its row does not match its checksum',
       'key 19: the log wrote it last at LSN 28, but its row claims LSN 3',
       `extra: its row claims LSN ${firstLsn}, but the log has no write of this key`,
     ]);

@@ -153,7 +153,7 @@ export class CircuitBreaker {
 /** Returns true if the cluster is working, and has rejected only this particular request. */
 function isOwnFault(error: unknown): boolean {
   if (!isShiplogError(error) || error.code === 'bad-config' || error.status === 401) return false;
-  return error.status < 500 || error.code === 'disk-full' || error.code === 'outdated-member';
+  return error.status < 500 || ['disk-full', 'outdated-member', 'row-damaged'].includes(error.code);
 }
 
 /** Returns the error to report in an outage. It is never `outcome-unknown`, because nothing is sent. */

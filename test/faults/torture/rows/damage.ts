@@ -65,7 +65,7 @@ class DamageSurvey {
   notes(): readonly string[] {
     return [
       `damages that were refused: ${this.#refused}, that did no harm: ${this.#harmless}, ` +
-        `to the table, which only \`shiplog verify\` notices: ${this.#unnoticed}`,
+        `to the table, which a start does not notice: ${this.#unnoticed}`,
     ];
   }
 
@@ -121,8 +121,7 @@ class DamageSurvey {
     ) {
       this.#harmless += 1;
     } else if (file.includes('store.sqlite')) {
-      // SQLite's pages have no checksums: see docs/start/guarantees.md, "What nodes do not detect". Who looks
-      // finds it.
+      // A node does not read its whole table before it starts. The row `bit-flips` tests what it does later.
       if (complaint === undefined && hasCheckedAll) throw failure('the node starts with another table');
       this.#unnoticed += 1;
     } else {

@@ -1,4 +1,5 @@
 import { autoFailoverPair, autoFailoverTrio } from './auto-failover.ts';
+import { bitFlips } from './bit-flips.ts';
 import { chaos, chaosAckStep } from './chaos.ts';
 import { clock } from './clock-jump.ts';
 import { damage } from './damage.ts';
@@ -58,6 +59,7 @@ export const ROWS: readonly Row[] = [
   gateway,
   switchoverStorm,
   damage,
+  bitFlips,
   fuzz,
   networkPackets,
   networkBytes,

@@ -1,0 +1,120 @@
+/**
+ * One scan of the whole table, in slices. It checks each row's checksum, compares the key index with the rows, and
+ * sums up the rolling digest. No read transaction stays open between slices, so it blocks no checkpoint.
+ */
+import type { Database, Statement } from 'better-sqlite3';
+import { RollingDigest } from '../table/rolling-digest.ts';
+import type { RowsCheck } from '../table/store.ts';
+import {
+  DAMAGED_KEYS_MAX,
+  DamagedRowError,
+  DamagedTableError,
+  unlessDamaged,
+} from '../table/table-damage.ts';
+import type { ExpiryBlocks } from './expiry-blocks.ts';
+import { IndexComparison, damagedIndex } from './key-index.ts';
+import { UNCHECKED_FIELDS, type UncheckedRow, checkedDigest } from './row-columns.ts';
+import type { RowHints } from './row-hints.ts';
+import { readAppliedState } from './schema.ts';
+
+/** A slice delays a transaction by only a few milliseconds. */
+const SLICE_ROWS_MAX = 4096;
+const SLICE_LENGTH_MAX = 1024 * 1024;
+
+/** The writer's scan brings these up to date with the sound rows. */
+interface Aids {
+  readonly hints: RowHints;
+  readonly expiryBlocks: ExpiryBlocks;
+}
+
+export class TableScan {
+  readonly #database: Database;
+  readonly #digest: RollingDigest;
+  readonly #aids: Aids | undefined;
+  readonly #readAfter: Statement<[number], UncheckedRow<[key: string, rowId: number]>>;
+  readonly #index: IndexComparison;
+  readonly #damagedKeys: string[] = [];
+  #rowCount = 0;
+
+  constructor(database: Database, digest: RollingDigest, aids?: Aids) {
+    this.#database = database;
+    this.#digest = digest;
+    this.#aids = aids;
+    this.#readAfter = database.prepare(
+      `SELECT ${UNCHECKED_FIELDS}, key, rowid FROM kv WHERE rowid > ? ORDER BY rowid`,
+    );
+    this.#readAfter.raw();
+    this.#index = new IndexComparison(database);
+    // The scan is about the file, of which SQLite may have cached better pages.
+    database.pragma('shrink_memory');
+    digest.beginScan();
+  }
+
+  /**
+   * Reads the next slice, and returns the result after the last one.
+   * @throws DamagedTableError
+   */
+  next(): RowsCheck | undefined {
+    if (!this.#index.hasAllEntries) this.#index.addEntries();
+    if (!this.#index.hasAllEntries || !this.#readRows()) return undefined;
+    if (!this.#index.isMatch) throw damagedIndex();
+    const isSound = this.#digest.endScan();
+    return {
+      lsn: readAppliedState(this.#database).lsn,
+      digest: this.#digest.text,
+      rowCount: this.#rowCount,
+      isSound,
+      ...(this.#damagedKeys.length > 0 && { damagedKeys: this.#damagedKeys }),
+    };
+  }
+
+  /** @param sign 1 for an insert, -1 for a delete. */
+  noteChange(key: string, rowId: number, sign: 1 | -1): void {
+    this.#index.noteChange(key, rowId, sign, rowId <= this.#digest.scannedRowId);
+  }
+
+  endTransaction(isCommitted: boolean): void {
+    this.#index.endTransaction(isCommitted);
+  }
+
+  /** Returns true at the end of the table. */
+  #readRows(): boolean {
+    let rowCount = 0;
+    let length = 0;
+    let isAtEnd = true;
+    const deadlines = [];
+    for (const [value, lsn, expiresAtMs, checksum, key, rowId] of this.#readAfter.iterate(
+      this.#digest.scannedRowId,
+    )) {
+      if (rowId <= this.#digest.scannedRowId) throw new DamagedTableError('its rows are out of order');
+      this.#index.removeRow(key, rowId);
+      const digest = unlessDamaged(
+        () => checkedDigest({ key, value, lsn, expiresAtMs }, checksum),
+        undefined,
+      );
+      this.#digest.scan(rowId, digest);
+      if (digest !== undefined) this.#aids?.hints.set(key, rowId);
+      else if (this.#damagedKeys.length <= DAMAGED_KEYS_MAX) this.#damagedKeys.push(key);
+      if (digest !== undefined && expiresAtMs !== null) deadlines.push(expiresAtMs, rowId);
+      this.#rowCount += 1;
+      rowCount += 1;
+      length += key.length + (digest === undefined ? 0 : value.length);
+      isAtEnd = rowCount < SLICE_ROWS_MAX && length < SLICE_LENGTH_MAX;
+      if (!isAtEnd) break;
+    }
+    this.#digest.settle();
+    this.#aids?.expiryBlocks.mend(deadlines);
+    return isAtEnd;
+  }
+}
+
+/**
+ * Scans a table that nothing writes to.
+ * @throws DamagedRowError for the first damaged row, or DamagedTableError.
+ */
+export function checkWholeTable(database: Database): void {
+  const scan = new TableScan(database, new RollingDigest(() => undefined));
+  let check: RowsCheck | undefined;
+  while (check === undefined) check = scan.next();
+  if (check.damagedKeys !== undefined) throw new DamagedRowError(check.damagedKeys[0]!);
+}

@@ -1,0 +1,197 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import SqliteDatabase from 'better-sqlite3';
+import { expect } from 'chai';
+import { boundsOf } from '../../../lib/protocol/key-range.ts';
+import { hashOfValue } from '../../../lib/protocol/renewal.ts';
+import type { KeyedRow } from '../../../lib/protocol/row.ts';
+import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { RenewedValues } from '../../../lib/storage/table/renewed-values.ts';
+import type { RowsCheck } from '../../../lib/storage/table/store.ts';
+import {
+  DAMAGED_KEYS_MAX,
+  DamagedRowError,
+  DamagedTableError,
+} from '../../../lib/storage/table/table-damage.ts';
+import { changeTable, flipKey } from '../../support/damage-row.ts';
+import { rollingDigestOf } from '../../support/memory-store.ts';
+import { LogWriter, del, put } from '../../support/log-writer.ts';
+import { TEST_CLUSTER_ID } from './store-suite.ts';
+
+const KEY = 'key 0700';
+const VALUE = 'x'.repeat(300);
+const FORGE = `UPDATE kv SET value = 'forged' WHERE key = '${KEY}'`;
+const REQUEST_ID = 'a'.repeat(32);
+const RENEWAL = {
+  kind: 'renew',
+  key: KEY,
+  valueBytes: 300,
+  valueHash: hashOfValue(VALUE),
+  expiresAtMs: 9e12,
+} as const;
+
+describe('a damaged SQLite table', () => {
+  let directory: string;
+  let path: string;
+  let log: LogWriter;
+  let store: SqliteStore;
+
+  beforeEach(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'shiplog-damage-'));
+    path = join(directory, 'store.sqlite');
+    log = new LogWriter();
+    createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+    store = await SqliteStore.open({ path });
+    const keys = Array.from({ length: 1200 }, (_, index) => `key ${String(index).padStart(4, '0')}`);
+    await store.apply([
+      log.beginEpoch(1),
+      log.write(...keys.map((key) => put(key, VALUE))),
+      log.write({ kind: 'answer', requestId: REQUEST_ID, fingerprint: 'f'.repeat(16), outcome: '100' }),
+    ]);
+  });
+  afterEach(async () => {
+    await store.close();
+    rmSync(directory, { recursive: true });
+  });
+
+  async function whileClosed(damage: () => unknown): Promise<void> {
+    await store.close();
+    damage();
+    store = await SqliteStore.open({ path });
+  }
+
+  async function scan(): Promise<RowsCheck> {
+    for (;;) {
+      const check = await store.checkRows();
+      if (check !== undefined) return check;
+    }
+  }
+
+  const rightRow = (): KeyedRow => ({ key: KEY, ...log.fold().get(KEY)! });
+  const errorOf = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error);
+
+  for (const change of ["value = 'forged'", 'lsn = lsn + 1', 'expires_at_ms = 5', 'digest = digest + 1']) {
+    it(`serves no row with ${change}, names its key in each thread, and repairs it`, async () => {
+      await scan();
+      changeTable(path, `UPDATE kv SET ${change} WHERE key = '${KEY}'`);
+      expect(() => store.get(KEY)).to.throw(DamagedRowError);
+      expect(store.damage.keys).to.deep.equal([KEY]);
+      expect(store.get('key 0701')?.value).to.equal(VALUE);
+      for (const call of [
+        () => store.exportSnapshot(join(directory, 'snapshot')),
+        () => store.copyTable(join(directory, 'copy')),
+        () => store.rowsAfter(0)[Symbol.asyncIterator]().next(),
+      ]) {
+        expect(await errorOf(call()))
+          .to.be.instanceOf(DamagedRowError)
+          .and.include({ key: KEY });
+      }
+      expect(await scan()).to.deep.include({ damagedKeys: [KEY], digest: rollingDigestOf(log.fold()) });
+      expect(await store.repairRow({ row: rightRow(), throughLsn: log.lsn })).to.equal(true);
+      expect(store.get(KEY)).to.deep.equal(log.fold().get(KEY));
+      expect(await scan())
+        .to.include({ isSound: true })
+        .and.not.have.property('damagedKeys');
+    });
+  }
+
+  it("takes a peer's row only if the stored checksum or the peer's position proves it", async () => {
+    const other = { ...rightRow(), value: 'other' };
+    expect(await store.repairRow({ row: other, throughLsn: log.lsn }), 'a sound row').to.equal(false);
+    changeTable(path, FORGE);
+    expect(await store.repairRow({ row: other, throughLsn: log.lsn - 1 }), 'a peer that lags').to.equal(
+      false,
+    );
+    const later = { ...other, lsn: log.lsn + 1 };
+    expect(await store.repairRow({ row: later, throughLsn: later.lsn }), 'a later write').to.equal(false);
+    expect(await store.repairRow({ row: rightRow(), throughLsn: 0 })).to.equal(true);
+  });
+
+  for (const operation of [put(KEY, 'new'), del(KEY)]) {
+    it(`has no digest until a ${operation.kind} heals a row that was damaged before the start`, async () => {
+      await whileClosed(() => changeTable(path, FORGE));
+      expect(await scan()).to.deep.include({ digest: null, damagedKeys: [KEY] });
+      await store.apply([log.write(operation)]);
+      expect(store.rollingDigest).to.equal(undefined);
+      expect(store.get(KEY)).to.deep.equal(log.fold().get(KEY));
+      expect((await scan()).digest).to.equal(rollingDigestOf(log.fold()));
+    });
+  }
+
+  it('lists only so many damaged rows', async () => {
+    changeTable(path, "UPDATE kv SET value = 'forged'");
+    await scan();
+    expect(store.damage).to.include({ rowCount: DAMAGED_KEYS_MAX, hasMoreRows: true });
+  });
+
+  it('does not call a key missing that is flipped in the index, and then lists and copies nothing', async () => {
+    await whileClosed(() => flipKey(path, KEY, 'index'));
+    expect(await errorOf(store.exportSnapshot(join(directory, 'snapshot')))).to.be.instanceOf(
+      DamagedTableError,
+    );
+    expect(() => store.get(KEY)).to.throw(DamagedTableError);
+    expect(() => store.has(KEY)).to.throw(DamagedTableError);
+    expect(store.get('key 1199')?.value).to.equal(VALUE);
+    expect(store.get('other')).to.equal(undefined);
+    const counting = store.scan('countKeys', { bounds: boundsOf({}), nowMs: undefined });
+    expect(await errorOf(counting)).to.be.instanceOf(DamagedTableError);
+  });
+
+  for (const tree of ['index', 'table'] as const) {
+    it(`finds a key that is flipped in the ${tree}, by a scan and by a write, until a REINDEX`, async () => {
+      await whileClosed(() => flipKey(path, KEY, tree));
+      expect(await errorOf(scan())).to.be.instanceOf(DamagedTableError);
+      expect(store.rollingDigest).to.equal(undefined);
+      expect(await errorOf(store.apply([log.write(put(KEY, 'new'))]))).to.be.instanceOf(DamagedTableError);
+      await whileClosed(() => new SqliteDatabase(path).exec('REINDEX').close());
+      expect((await scan()).damagedKeys).to.deep.equal(tree === 'index' ? undefined : ['jey 0700']);
+    });
+  }
+
+  it('deletes no range in which a row has a flipped key', async () => {
+    await whileClosed(() => flipKey(path, KEY, 'table'));
+    const { rowIds } = await store.scan('rowIds', { bounds: boundsOf({}), countMax: 2000 });
+    const listing = store.scan('keysOfRows', { rowIds: [...rowIds], nowMs: undefined, throughLsn: log.lsn });
+    expect(await errorOf(listing)).to.be.instanceOf(DamagedTableError);
+  });
+
+  it('evicts no row that only damage has made evictable', async () => {
+    changeTable(path, `UPDATE kv SET expires_at_ms = 9000000 WHERE key = '${KEY}'`);
+    const request = {
+      bounds: boundsOf({}),
+      nowMs: 0,
+      evictsAll: false,
+      sparedTtlMs: 0,
+      victimsThroughLsn: log.lsn,
+    };
+    const { evictableBytes, victims } = await store.scan('evictionSlice', request);
+    expect([evictableBytes > 0, victims]).to.deep.equal([true, []]);
+  });
+
+  it('gives a retry no flipped result', () => {
+    changeTable(path, "UPDATE answers SET outcome = '900'");
+    expect(() => store.idempotencyRecordOf(Buffer.from(REQUEST_ID, 'hex'))).to.throw(DamagedTableError);
+  });
+
+  it("keeps a row damaged through a renewal, until a peer's value fits one", async () => {
+    const values = new RenewedValues(store, (key) => store.get(key));
+    const renew = async (): Promise<void> => {
+      await store.apply([values.expand(log.write(RENEWAL as never))], values.changesThrough(log.lsn));
+    };
+    changeTable(path, FORGE);
+    for (const offered of ['wrong', VALUE]) {
+      await renew();
+      expect(() => values.checkPending(KEY, log.lsn)).to.throw(DamagedRowError);
+      values.noteApplied(log.lsn);
+      expect(() => store.get(KEY)).to.throw(DamagedRowError);
+      store.damage.offer(KEY, offered);
+    }
+    await renew();
+    values.noteApplied(log.lsn);
+    expect(store.get(KEY)).to.deep.equal({ value: VALUE, lsn: log.lsn, expiresAtMs: 9e12 });
+    expect(values.get(RENEWAL)).to.equal(VALUE);
+    await whileClosed(() => changeTable(path, "UPDATE renewed SET value = 'forged'"));
+    expect(new RenewedValues(store, () => undefined).get(RENEWAL)).to.equal(undefined);
+  });
+});
