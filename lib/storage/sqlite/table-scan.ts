@@ -21,7 +21,7 @@ import { readAppliedState } from './schema.ts';
 const SLICE_ROWS_MAX = 4096;
 const SLICE_LENGTH_MAX = 1024 * 1024;
 
-/** The writer's scan brings these up to date with the sound rows. */
+/** The writer's scan brings these up to date. */
 interface Aids {
   readonly hints: RowHints;
   readonly expiryBlocks: ExpiryBlocks;
@@ -93,8 +93,8 @@ export class TableScan {
         undefined,
       );
       this.#digest.scan(rowId, digest);
-      if (digest !== undefined) this.#aids?.hints.set(key, rowId);
-      else if (this.#damagedKeys.length <= DAMAGED_KEYS_MAX) this.#damagedKeys.push(key);
+      this.#aids?.hints.set(key, rowId);
+      if (digest === undefined && this.#damagedKeys.length <= DAMAGED_KEYS_MAX) this.#damagedKeys.push(key);
       if (digest !== undefined && expiresAtMs !== null) deadlines.push(expiresAtMs, rowId);
       this.#rowCount += 1;
       rowCount += 1;

@@ -46,8 +46,22 @@ describe('RowHints', () => {
     hints.growTo(10);
     expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.9);
     const small = new RowHints();
-    for (let rowId = 1; rowId <= KEY_COUNT; rowId += 1) small.set(`key:${rowId}`, rowId);
-    expect(hintedShare(small, KEY_COUNT)).to.be.within(0.01, 0.05);
+    for (let rowId = 1; rowId <= 3 * KEY_COUNT; rowId += 1) small.set(`key:${rowId}`, rowId);
+    expect(hintedShare(small, 3 * KEY_COUNT)).to.be.within(0.3, 0.45);
+  });
+
+  it('rules out most unknown keys and no known one, but only while it has seen all rows', () => {
+    const isRuledOut = (key: string): boolean => hints.find(key) === 0 && hints.rulesOut(key);
+    const countUnder = (prefix: string): number =>
+      Array.from({ length: KEY_COUNT }, (_, index) => `${prefix}:${index + 1}`).filter(isRuledOut).length;
+    hints.noteComplete();
+    giveAll(KEY_COUNT);
+    expect(countUnder('other'), 'after growing').to.equal(0);
+    hints.noteComplete();
+    expect(countUnder('key')).to.equal(0);
+    expect(countUnder('other')).to.be.above(0.8 * KEY_COUNT);
+    hints.set('high', 2 ** 24);
+    expect(isRuledOut('high')).to.equal(false);
   });
 
   it('has no hint for row ids that it can not hold', () => {
