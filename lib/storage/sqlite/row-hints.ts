@@ -97,8 +97,9 @@ export class RowHints {
   rulesOut(key: string): boolean {
     if (!this.isComplete || this.#state[STATE.hasHighRowIds] === 1) return false;
     const first = this.#firstSlot(scatter(mixText(0, key)));
-    for (let slot = first; slot < first + SLOTS_PER_BUCKET; slot += 1)
+    for (let slot = first; slot < first + SLOTS_PER_BUCKET; slot += 1) {
       if (this.#slots[slot] === 0) return true;
+    }
     return false;
   }
 

@@ -3,7 +3,8 @@
  *
  *   load → flip, in a running or a stopped node → readers go on → both tables are sound and equal → judge
  *
- * Each round flips values on both nodes. One node also gets a flipped key, or flips at random places of its file.
+ * One node gets flipped values, and a flipped key or flips at random places of its file. The other node gets other
+ * flipped values, except beside the random flips, which could hit the second copy of the same row.
  * No command is sent to any node.
  */
 import { statSync } from 'node:fs';
@@ -144,10 +145,11 @@ class BitFlips {
     const [victim, other] = round % 4 < 2 ? this.#nodes : this.#nodes.toReversed();
     if (isStopped) await victim!.stop();
     const paths = [await victim!.databasePath(), await other!.databasePath()];
+    const kind = KINDS[round % KINDS.length]!;
     // In a row, the value follows the key, and begins with it.
     const rowsOf = (path: string, key: string): number[] => offsetsOf(path, `${key}${key}:`, 'table');
     for (const [index, { key }] of aimed.slice(1).entries()) {
-      const path = paths[index % 2]!;
+      const path = paths[kind === 'random places' ? 0 : index % 2]!;
       for (const at of rowsOf(path, key)) {
         flipBit(path, at + key.length + random.below(key.length), random.below(8));
       }
@@ -162,7 +164,7 @@ class BitFlips {
           { length: RANDOM_FLIPS },
           () => SPARED_BYTES + random.below(Math.max(1, statSync(path).size - SPARED_BYTES)),
         ),
-    }[KINDS[round % KINDS.length]!]();
+    }[kind]();
     for (const at of offsets) flipBit(path, at, random.below(8));
     if (isStopped) {
       await (
