@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
@@ -110,6 +111,28 @@ describe('a table that somebody has changed behind the back of its node', () => 
       '3',
     ]);
     await eventually(async () => (await verdictOf(node)) === 'sound');
+  });
+
+  it('names a damaged key only to an admin', async () => {
+    const secretOf = (name: string): string => name.padEnd(40, '0');
+    const file = `${cluster.directory}/tokens`;
+    const lines = { admin: 'admin', monitor: 'monitor', shop: 'client-write prefix=shop/' };
+    await writeFile(
+      file,
+      Object.entries(lines).map(([name, grant]) => `${grant} ${secretOf(name)}\n`),
+    );
+    const node = await cluster.start('primary', { 'cache-bytes': 0, 'token-file': file });
+    node.accessToken = secretOf('admin');
+    await node.set('bank/7', 'right');
+    await node.digest(await node.visibleLsn());
+    changeTable(await node.databasePath(), "UPDATE kv SET value = 'forged'");
+    expect((await node.request('GET', '/get/bank/7')).status).to.equal(503);
+    expect((await node.status()).table.damagedKeys).to.deep.equal(['bank/7']);
+    for (const name of ['monitor', 'shop']) {
+      node.accessToken = secretOf(name);
+      const { status, body } = await node.request('GET', '/status');
+      expect([status, body.includes('bank/7')], name).to.deep.equal([200, false]);
+    }
   });
 
   it('is found by the next reading of the table, also on a primary', async () => {

@@ -11,7 +11,7 @@
  *   7        `renewed`
  *   8        `kv_marked`, with the first page
  *   13       `kv_by_expiry_bucket` in place of `kv_by_deadline`. A node that lacked the space kept the old index.
- *   14       a checksum in the column `digest`, which had only a 1 for a binary value, and
+ *   14       a checksum in the column `digest`, which had only a 1 for a binary value, `epochs_crc`, and
  *            `expiry_blocks` in place of either index
  *
  * A file of any format lacks auto-vacuum if release 0.5 or earlier created it.
@@ -29,7 +29,7 @@ import type { Value } from '../../protocol/value.ts';
 import { ExpiryBlocks } from './expiry-blocks.ts';
 import { checksumOfRow } from './row-checksum.ts';
 import { BYTES_FIELD } from './row-columns.ts';
-import { SCHEMA, TABLE_FORMAT, hasObject, tableBytesOf } from './schema.ts';
+import { SCHEMA, TABLE_FORMAT, hasObject, storeEpochsChecksum, tableBytesOf } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 
 export const DEADLINE_INDEX_NAME = 'kv_by_deadline';
@@ -45,6 +45,7 @@ const FIRST_FORMAT: Readonly<Record<string, number>> = {
   renewed: 7,
   renewed_by_id: 7,
   renewed_by_lsn: 7,
+  epochs_crc: 14,
   expiry_blocks: 14,
   expiry_blocks_by_time: 14,
 };
@@ -166,6 +167,7 @@ function completeSchema(database: Database): void {
   for (const [name, sql] of Object.entries(SCHEMA)) {
     if (!hasObject(database, name)) database.exec(sql);
   }
+  storeEpochsChecksum(database);
   migrateRows(database);
   // There is no way back after the commit, so the checkpoint must have room too.
   const tableBytes = tableBytesOf(database);

@@ -1,6 +1,7 @@
 /**
- * One scan of the whole table, in slices. It checks each row's checksum, compares the key index with the rows, and
- * sums up the rolling digest. No read transaction stays open between slices, so it blocks no checkpoint.
+ * One scan of the whole table, in slices. It checks the epochs, the idempotency records and each row's checksum,
+ * compares the key index with the rows, and sums up the rolling digest. No read transaction stays open between
+ * slices, so it blocks no checkpoint.
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { RollingDigest } from '../table/rolling-digest.ts';
@@ -12,10 +13,11 @@ import {
   unlessDamaged,
 } from '../table/table-damage.ts';
 import type { ExpiryBlocks } from './expiry-blocks.ts';
+import { checkRequestIds } from './idempotency-table.ts';
 import { IndexComparison, damagedIndex } from './key-index.ts';
 import { UNCHECKED_FIELDS, type UncheckedRow, checkedDigest } from './row-columns.ts';
 import type { RowHints } from './row-hints.ts';
-import { readAppliedState } from './schema.ts';
+import { hasSoundEpochs, readAppliedState } from './schema.ts';
 
 /** A slice delays a transaction by only a few milliseconds. */
 const SLICE_ROWS_MAX = 4096;
@@ -35,6 +37,8 @@ export class TableScan {
   readonly #index: IndexComparison;
   readonly #damagedKeys: string[] = [];
   #rowCount = 0;
+  /** Undefined once all idempotency records are checked. */
+  #checkedRecordLsn: number | undefined = 0;
 
   constructor(database: Database, digest: RollingDigest, aids?: Aids) {
     this.#database = database;
@@ -47,6 +51,7 @@ export class TableScan {
     this.#index = new IndexComparison(database);
     // The scan is about the file, of which SQLite may have cached better pages.
     database.pragma('shrink_memory');
+    if (!hasSoundEpochs(database)) throw new DamagedTableError('its epochs do not match their checksum');
     digest.beginScan();
   }
 
@@ -55,6 +60,10 @@ export class TableScan {
    * @throws DamagedTableError
    */
   next(): RowsCheck | undefined {
+    if (this.#checkedRecordLsn !== undefined) {
+      this.#checkedRecordLsn = checkRequestIds(this.#database, this.#checkedRecordLsn);
+      if (this.#checkedRecordLsn !== undefined) return undefined;
+    }
     if (!this.#index.hasAllEntries) this.#index.addEntries();
     if (!this.#index.hasAllEntries || !this.#readRows()) return undefined;
     if (!this.#index.isMatch) throw damagedIndex();

@@ -174,6 +174,28 @@ describe('a damaged SQLite table', () => {
     expect(() => store.idempotencyRecordOf(Buffer.from(REQUEST_ID, 'hex'))).to.throw(DamagedTableError);
   });
 
+  for (const tree of ['index', 'table'] as const) {
+    it(`finds a request id that is flipped in the ${tree}, also behind a scan's first slice`, async () => {
+      const id = 'the flipped id..';
+      const ids = [...Array.from({ length: 5_000 }, (_, index) => String(index).padEnd(16)), id];
+      const answers = ids.map((text) => ({
+        kind: 'answer' as const,
+        requestId: Buffer.from(text).toString('hex'),
+        fingerprint: 'f'.repeat(16),
+        outcome: '1',
+      }));
+      await store.apply([log.write(...answers)]);
+      await scan();
+      await whileClosed(() => flipKey(path, id, tree));
+      expect(await errorOf(scan())).to.be.instanceOf(DamagedTableError);
+    });
+  }
+
+  it('finds a changed epoch', async () => {
+    changeTable(path, `UPDATE epochs SET id = '${'0'.repeat(32)}'`);
+    expect(await errorOf(scan())).to.be.instanceOf(DamagedTableError);
+  });
+
   it("keeps a row damaged through a renewal, until a peer's value fits one", async () => {
     const values = new RenewedValues(store, (key) => store.get(key));
     const renew = async (): Promise<void> => {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
-import { indexPages } from '../../../lib/storage/sqlite/schema.ts';
+import { indexPages, storeEpochsChecksum } from '../../../lib/storage/sqlite/schema.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 import { checksumOfRow } from '../../../lib/storage/sqlite/row-checksum.ts';
@@ -10,7 +10,7 @@ import { checksumOfRow } from '../../../lib/storage/sqlite/row-checksum.ts';
 /** All deleted keys and values, and all renewed values, consist of this text. */
 export const DELETED = 'GONE';
 
-export const BACK_TO_FORMAT_13 = `DROP TABLE expiry_blocks;
+export const BACK_TO_FORMAT_13 = `DROP TABLE expiry_blocks; DROP TABLE epochs_crc;
 UPDATE kv SET digest = nullif(digest & 1, 0) WHERE digest NOT NULL;
 CREATE INDEX kv_by_expiry_bucket ON kv(expires_at_ms >> 20, lsn, expires_at_ms) WHERE expires_at_ms IS NOT NULL;
 PRAGMA user_version = 13`;
@@ -39,6 +39,7 @@ export function createWornTable(path: string, { rowCount, format = 14 }: WornTab
     if (format < 14) database.exec(format === 8 ? BACK_TO_FORMAT_8 : BACK_TO_FORMAT_13);
     database.prepare('UPDATE applied SET lsn = ?').run(rowCount);
     database.prepare('INSERT INTO epochs VALUES (1, ?, 1, NULL, NULL)').run('e'.repeat(32));
+    if (format === 14) storeEpochsChecksum(database);
     const insert = database.prepare('INSERT INTO kv VALUES (?, ?, ?, ?, ?)');
     const answer = database.prepare("INSERT INTO answers VALUES (?, ?, x'00', 'done', 5)");
     const renew = database.prepare('INSERT INTO renewed VALUES (?, ?, ?)');
