@@ -5,6 +5,7 @@
  * an environment variable (`SHIPLOG_DATA_DIR`) and a flag (`--data-dir`).
  */
 import { GIB, LIMITS, MIB } from '../base/limits.ts';
+import { memoryScale } from '../env/memory-limit.ts';
 import { strongerAck } from '../protocol/ack-level.ts';
 import { isLoopback } from '../protocol/node-url.ts';
 import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../protocol/queues-document.ts';
@@ -247,7 +248,7 @@ export const OPTIONS = {
 
   cacheBytes: option({
     type: size(0, 16 * GIB),
-    fallback: LIMITS.cacheBytes,
+    fallback: LIMITS.cacheBytes * memoryScale(),
     group: 'node',
     description: 'memory for caching recently read keys; 0 turns the cache off',
   }),

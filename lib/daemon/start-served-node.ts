@@ -20,6 +20,7 @@ import type { AccessToken } from '../protocol/access-token.ts';
 import { quotasOf } from '../protocol/quota.ts';
 import { RedisSupport } from '../redis/primary/redis-support.ts';
 import { redisCalls, redisRoutes } from '../redis/routes/redis-routes.ts';
+import { memoryScale } from '../env/memory-limit.ts';
 import { sqliteStores } from '../storage/store-provider.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
@@ -93,6 +94,7 @@ export async function startServedNode({
     logTouchedValues: config.logTouchedValues,
     checkpointOperations: config.checkpointOperations,
     cacheBytes: config.cacheBytes,
+    memoryScale: memoryScale(),
     checkpointIntervalMs: config.checkpointIntervalMs,
     scrubIntervalMs: config.scrubIntervalMs,
     retention: {

@@ -3,6 +3,7 @@ import type { restoreTable } from '../archive/restore/restore-archive.ts';
 import type { RestoreOrder } from '../archive/restore/restore-order.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
+import type { MemoryScale } from '../env/memory-limit.ts';
 import type { ExtensionHost, NodeExtension } from './extension.ts';
 import type { LiveNodeOptions } from './live-options.ts';
 
@@ -12,6 +13,8 @@ export interface NodeOptions extends ClusterOptions {
   readonly replicaWrites: 'forward' | 'redirect' | 'reject';
   /** Limits the memory for recently read rows; 0 disables the cache. */
   readonly cacheBytes: number;
+  /** Default: 1. */
+  readonly memoryScale?: MemoryScale | undefined;
   readonly checkpointOperations: number;
   readonly checkpointIntervalMs: number;
   /**

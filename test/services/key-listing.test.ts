@@ -142,7 +142,7 @@ describe('listing keys that SQLite does not have yet', () => {
       const prefix = `${order}/`;
       write(Array.from({ length: count }, (_, at) => put(prefix + keyAt(indexAt(at)), 'v')));
       write([del(prefix + keyAt(0)), put(prefix + keyAt(count - 1), 'v', NOW_MS)]);
-      // Each search sorts one more run of the index.
+      // Each search sorts more runs of the index.
       for (let round = 0; round < 40; round += 1) {
         await listKeys(source, { prefix: '~', limit: 1, detail: 'key' });
       }
@@ -153,6 +153,14 @@ describe('listing keys that SQLite does not have yet', () => {
         expect(isLast).to.equal(false);
       }
     }
+    expect(awaitedLsns).to.deep.equal([]);
+  });
+
+  it('does not wait for a long page either, while a large transaction is being gathered', async () => {
+    putMany('a/', 60_000);
+    expect((await listKeys(source, { prefix: 'a/', limit: 1_000, detail: 'key' })).entries).to.have.length(
+      1_000,
+    );
     expect(awaitedLsns).to.deep.equal([]);
   });
 

@@ -183,9 +183,9 @@ export class MemoryStore implements Store {
     return this.get(key) !== undefined;
   }
 
-  async dueKeys(untilMs: number, countMax: number): Promise<readonly DueKey[]> {
+  async dueKeys(untilMs: number, countMax: number, lagMs = 0): Promise<readonly DueKey[]> {
     this.#assertOpen();
-    return this.#expiries.dueKeys(untilMs, countMax);
+    return this.#expiries.dueKeys(untilMs, countMax, lagMs);
   }
 
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {

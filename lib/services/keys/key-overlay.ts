@@ -19,6 +19,9 @@ import type { VisibleTable } from '../../storage/table/visible-table.ts';
 /** Each listing handles its whole overlay in the main thread. Beyond these limits, it waits for the older writes. */
 export const OVERLAY_KEYS_MAX = 4096;
 export const OVERLAY_VALUE_BYTES_MAX = 4 * MIB;
+/** A page handles its size in keys again for each doubling of the pending ones. This is enough for the largest backlog. */
+const PAGE_SIZES_MAX = 12;
+const PAGE_KEYS_MAX = 3 * OVERLAY_KEYS_MAX;
 
 interface OverlayRow {
   readonly key: string;
@@ -50,11 +53,12 @@ export class KeyOverlay {
     this.storedLsnMin = table.applied.lsn;
     const needsValues = detail === 'value' || detail === 'type';
     const search = { ...bounds, isReverse: head?.isReverse ?? false };
+    const keysMax = Math.max(OVERLAY_KEYS_MAX, Math.min(PAGE_SIZES_MAX * (head?.count ?? 0), PAGE_KEYS_MAX));
     let valueBytes = 0;
     for (const { key, lsn, operation, unsearchedLsn } of table.pendingWithin(search)) {
       if (this.keys.has(key) || (pages === 'hidden' && isPageKey(key))) continue;
       if (needsValues) valueBytes += operation.end - operation.valueStart;
-      if (this.keys.size === OVERLAY_KEYS_MAX || valueBytes > OVERLAY_VALUE_BYTES_MAX) {
+      if (this.keys.size === keysMax || valueBytes > OVERLAY_VALUE_BYTES_MAX) {
         this.storedLsnMin = unsearchedLsn;
         return;
       }

@@ -5,10 +5,13 @@
  * slower, a worker thread reads each row first, just to load its pages. The main thread then reads the row as
  * usual, so this prefetching never changes a result.
  */
+import type { MemoryScale } from '../../env/memory-limit.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
 export interface ColdReadsOptions {
   readonly clock: Pick<Clock, 'defer'>;
+  /** Default: 1. */
+  readonly memoryScale?: MemoryScale;
   /** Reads the rows in one of the worker threads. Resolves with the time that it spent reading, in ms. */
   readonly readInThread: (keys: readonly string[], threadIndex: number) => Promise<number>;
 }
@@ -69,7 +72,8 @@ export class ColdReads {
     // A failure counts as 0 ms, so that prefetching turns off if it keeps failing.
     const durationMs = await this.#options.readInThread(keys, index).catch(() => 0);
     backlogs[index]! -= keys.length;
-    if (index === backlogs.length - 1 && backlogs.length < THREADS_MAX) backlogs.push(0);
+    const threadsMax = THREADS_MAX * (this.#options.memoryScale ?? 1);
+    if (index === backlogs.length - 1 && backlogs.length < threadsMax) backlogs.push(0);
     this.#addSamples(durationMs / keys.length, keys.length);
   }
 

@@ -39,7 +39,7 @@ export const WAL_BYTES_MAX = 32 * 1024 * 1024;
  */
 const ATTEMPTS_MAX = 10;
 
-const FRAME_HEADER_BYTES = 24;
+export const FRAME_HEADER_BYTES = 24;
 
 export class SqliteCheckpointer {
   readonly #database: Database;

@@ -20,7 +20,7 @@ export function measureWalGrowth<Result>(
   return { result, writtenBytes: pageCount * (database.pragma('page_size', { simple: true }) as number) };
 }
 
-function walPagesOf(database: Database): WalPages {
+export function walPagesOf(database: Database): WalPages {
   // In the mode NOOP, the pragma only reports the counts, and copies nothing.
   const [pages] = database.pragma('wal_checkpoint(NOOP)') as [WalPages];
   return pages;

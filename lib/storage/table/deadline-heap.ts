@@ -1,4 +1,4 @@
-/** A binary min-heap of row ids by time. It keeps its entries in one typed array, at 16 bytes each. */
+/** A binary min-heap of row ids, or other numbers, by time. It keeps its entries in one typed array, at 16 bytes each. */
 
 const ENTRIES_AT_FIRST = 1_024;
 /** `keepEarliest` estimates its cutoff from about this many entries, because sorting all would take too long. */

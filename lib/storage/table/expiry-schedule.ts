@@ -51,28 +51,28 @@ export class ExpirySchedule {
 
   /**
    * Returns up to `countMax` keys that expire at or before `untilMs`, and were not returned in the last
-   * `RECHECK_MS`. Calls must not overlap.
+   * `RECHECK_MS` plus `lagMs`. Calls must not overlap.
    */
-  async dueKeys(untilMs: number, countMax: number): Promise<readonly DueKey[]> {
+  async dueKeys(untilMs: number, countMax: number, lagMs = 0): Promise<readonly DueKey[]> {
     for (;;) {
       const failure = this.#scanFailure;
       this.#scanFailure = undefined;
       if (failure !== undefined) throw failure.error;
       this.#scanIfDue(untilMs);
       if (this.#heap.earliestMs <= untilMs) {
-        const due = await this.#takeDue(untilMs, countMax);
+        const due = await this.#takeDue(untilMs, countMax, lagMs);
         if (due.length > 0) return due;
       } else if ((this.#scanningFromMs ?? Infinity) <= untilMs) await this.#scanProgress.next();
       else return [];
     }
   }
 
-  async #takeDue(untilMs: number, countMax: number): Promise<readonly DueKey[]> {
+  async #takeDue(untilMs: number, countMax: number, lagMs: number): Promise<readonly DueKey[]> {
     const rowIds = [];
     while (rowIds.length < countMax && this.#heap.earliestMs <= untilMs) rowIds.push(this.#heap.pop());
     try {
       const rows = await this.#store.scan('dueRows', { rowIds, untilMs });
-      for (const [rowId] of rows) this.#add(untilMs + RECHECK_MS, rowId);
+      for (const [rowId] of rows) this.#add(untilMs + RECHECK_MS + lagMs, rowId);
       return rows.flatMap(([, key, expiresAtMs]) => (key === null ? [] : { key, expiresAtMs }));
     } catch (error) {
       for (const rowId of rowIds) this.#add(untilMs, rowId);

@@ -3,12 +3,14 @@
  * nothing for it.
  *
  * The operations are divided into runs of consecutive LSNs. A search scans a run, or bisects it if the run is
- * sorted. Each search sorts one more run: a single search then stalls the node only briefly, and frequent
+ * sorted. Each search sorts a few more runs: a single search then stalls the node only briefly, and frequent
  * searches hardly depend on the size of the backlog.
  */
+import { sortRanges } from '../../base/sort-ranges.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 
 const RUN_OPERATIONS = 1024;
+const SORTED_RUNS_PER_SEARCH = 8;
 /** A key's place in the buffer is one number: its offset times this, plus its length. */
 const LENGTHS = 2 ** 16;
 
@@ -43,7 +45,7 @@ export class PendingKeys {
    */
   *within(bytes: Buffer, search: KeySearch): Generator<FoundKey, void> {
     this.#indexRest(bytes);
-    this.#sortOneRun(bytes);
+    this.#sortSomeRuns(bytes);
     for (let index = this.#runs.length - 1; index >= 0; index -= 1) {
       const { places, operationCount, isSorted } = this.#runs[index]!;
       const unsearchedCount = index * RUN_OPERATIONS + operationCount;
@@ -51,7 +53,10 @@ export class PendingKeys {
       const end = isSorted ? countBelow(bytes, places, search.high) : places.length;
       for (let step = 0; step < end - first; step += 1) {
         const place = places[search.isReverse ? end - 1 - step : first + step]!;
-        const isWithin = !isBelow(bytes, place, search.low) && isBelow(bytes, place, search.high);
+        // Most keys lie beyond the narrowed bound, so check that one first.
+        const isWithin = search.isReverse
+          ? !isBelow(bytes, place, search.low) && isBelow(bytes, place, search.high)
+          : isBelow(bytes, place, search.high) && !isBelow(bytes, place, search.low);
         if (isWithin) yield { start: startOf(place), end: endOf(place), unsearchedCount };
         else if (isSorted) break;
       }
@@ -73,16 +78,26 @@ export class PendingKeys {
     this.#indexedBytes = bytes.length;
   }
 
-  #sortOneRun(bytes: Buffer): void {
-    const run = this.#runs.find(({ isSorted }) => !isSorted);
-    if (run?.operationCount !== RUN_OPERATIONS) return;
-    const order = (one: number, other: number): number =>
-      compare(bytes, one, bytes, startOf(other), endOf(other));
-    run.places = run.places
-      .sort(order)
-      .filter((place, at, sorted) => at === 0 || order(place, sorted[at - 1]!) !== 0);
-    run.isSorted = true;
+  #sortSomeRuns(bytes: Buffer): void {
+    const unsorted = this.#runs.filter((run) => !run.isSorted && run.operationCount === RUN_OPERATIONS);
+    for (const run of unsorted.slice(0, SORTED_RUNS_PER_SEARCH)) {
+      run.places = sortedPlacesOf(bytes, run.places);
+      run.isSorted = true;
+    }
   }
+}
+
+/** Keeps one place for each key. */
+function sortedPlacesOf(bytes: Buffer, places: readonly number[]): number[] {
+  const starts = new Uint32Array(places.map(startOf));
+  const ends = new Uint32Array(places.map(endOf));
+  const sorted: number[] = [];
+  for (const index of sortRanges(bytes, starts, ends)) {
+    const isRepeated =
+      sorted.length > 0 && compare(bytes, sorted.at(-1)!, bytes, starts[index]!, ends[index]!) === 0;
+    if (!isRepeated) sorted.push(places[index]!);
+  }
+  return sorted;
 }
 
 function countBelow(bytes: Buffer, sortedPlaces: readonly number[], bound: Uint8Array): number {

@@ -17,9 +17,11 @@ import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor, decodeIdempotencyRecord } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { BUFFER_BYTES } from './apply-plan.ts';
+import { DeadlineHeap } from './deadline-heap.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
 import { type KeySearch, PendingKeys } from './pending-keys.ts';
 import { RequestIdBitmap } from './request-id-bitmap.ts';
+import type { DueKey } from './store.ts';
 
 const SLOT_WORDS = 3;
 const HASH = 0;
@@ -33,6 +35,9 @@ const FULL_BYTES = BUFFER_BYTES + 512 * KIB;
  * The bitmap rejects most unknown request ids faster than the hash index, because it fits into the CPU cache.
  */
 const ID_BITMAP_BYTES = 32 * KIB;
+
+/** A put that expires later than this will be in the store by then. */
+const NEAR_DEADLINE_MS = 60_000;
 
 interface PendingBatch {
   readonly batch: Omit<Batch, 'payload'>;
@@ -58,6 +63,8 @@ export class PendingRows {
   /** Allocated with the buffer's first idempotency record. */
   #idBitmap: RequestIdBitmap | undefined;
   #keys: PendingKeys | undefined;
+  /** The offsets of the puts that expire soon, among the first `scannedBytes`. Only `takeExpired` builds this. */
+  #deadlines: { readonly heap: DeadlineHeap; scannedBytes: number } | undefined;
   #batches: PendingBatch[] = [];
   /** How many of `#batches` the store has applied. */
   #appliedCount = 0;
@@ -172,6 +179,27 @@ export class PendingRows {
     }
   }
 
+  /** Returns up to `countMax` puts that have expired and are their key's last write here. It returns each only once. */
+  takeExpired(nowMs: number, countMax: number): readonly (DueKey & { readonly lsn: number })[] {
+    const bytes = this.#bytes;
+    const { heap, scannedBytes } = (this.#deadlines ??= { heap: new DeadlineHeap(), scannedBytes: 0 });
+    const operation = new OperationCursor(bytes, scannedBytes, this.#length);
+    while (operation.next()) {
+      const atMs = operation.isPut ? (operation.expiresAtMs ?? Infinity) : Infinity;
+      if (atMs <= nowMs + NEAR_DEADLINE_MS) heap.push(atMs, operation.start);
+    }
+    this.#deadlines.scannedBytes = this.#length;
+    const expired = [];
+    while (expired.length < countMax && heap.earliestMs <= nowMs) {
+      operation.goTo(heap.pop());
+      const { start, keyStart, valueStart, expiresAtMs } = operation;
+      const lsn = this.lsnOf(bytes, keyStart, valueStart, hashOfKey(bytes, keyStart, valueStart))!;
+      if (this.#found.start !== start) continue;
+      expired.push({ key: bytes.toString('utf8', keyStart, valueStart), expiresAtMs: expiresAtMs!, lsn });
+    }
+    return expired;
+  }
+
   /** @param requestId 16 bytes. */
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
     if (this.#idBitmap?.mayHave(requestId) !== true) return undefined;
@@ -194,6 +222,7 @@ export class PendingRows {
     this.#idBitmap?.clear();
     this.#usedSlots = 0;
     this.#keys = undefined;
+    this.#deadlines = undefined;
     this.#batches = [];
     this.#appliedCount = 0;
     this.#operationCount = 0;

@@ -9,6 +9,7 @@
  *
  * - Offsets in the ring and sizes are counted in 4-byte words.
  * - New rows are written at the head, and overwrite the oldest.
+ * - Once the ring is full, a row gets in only at its second miss within a short time. So a scan evicts nothing.
  * - Reading a row that is close to eviction moves it to the head, so rows in regular use stay cached.
  * - Adding a row to a full index bucket evicts another row of that bucket.
  * - Keys are compared as bytes, so a lookup creates no string.
@@ -53,6 +54,9 @@ const INDEX_SHARE = 1 / 4;
  */
 const ENTRY_BYTES_MAX = 1 * MIB;
 
+/** A full cache remembers about this many misses. It is a power of two. */
+const MISSES_KEPT = 16_384;
+
 const CACHE_LINE_WORDS = 16;
 
 const ABSENT: StoredRow = { value: '', lsn: 0, expiresAtMs: null };
@@ -71,6 +75,8 @@ export class RowCache {
   #usedSlots = 0;
   readonly #entryWordsMax: number;
   #readCount = 0;
+  /** The hashes of keys that the full cache has turned away, each in the place that its low bits select. */
+  readonly #misses = new Int32Array(MISSES_KEPT);
   /** Scratch space for `prefetch`. */
   #fetched = new Uint32Array(0);
   #head = 0;
@@ -208,12 +214,20 @@ export class RowCache {
     return entrySize(this.#keyBytesAt(offset), this.#valueBytesAt(offset));
   }
 
-  /** Adds a key that is not cached yet. Without `row`, the key is cached as missing. */
+  /** Offers a key that is not cached yet. Without `row`, the key is cached as missing. */
   keep(source: Buffer, start: number, end: number, hash: number, row: StoredRow = ABSENT): void {
+    if (this.#lapEnd > 0 && !this.#missesAgain(hash)) return;
     const offset = this.#add(source, start, end, hash, Buffer.byteLength(row.value), row);
     if (offset === undefined) return;
     writeValue(row.value, this.bytes, this.valueStartAt(offset));
     this.#setBinary(offset, typeof row.value !== 'string');
+  }
+
+  #missesAgain(hash: number): boolean {
+    const place = hash & (MISSES_KEPT - 1);
+    const isAgain = this.#misses[place] === (hash | 0);
+    this.#misses[place] = hash;
+    return isAgain;
   }
 
   /** Applies a put or delete to the cached entry of its key. An uncached key stays uncached. */

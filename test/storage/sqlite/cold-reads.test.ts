@@ -1,11 +1,12 @@
 import { expect } from 'chai';
+import type { MemoryScale } from '../../../lib/env/memory-limit.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import { ColdReads } from '../../../lib/storage/sqlite/cold-reads.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 const MANY_KEYS = Array.from({ length: 64 }, (_, index) => `key ${index}`);
 
-function coldReadsUnderTest() {
+function coldReadsUnderTest(memoryScale: MemoryScale = 1) {
   const clock = new FakeClock();
   const thread = {
     indexes: [] as number[],
@@ -14,6 +15,7 @@ function coldReadsUnderTest() {
   };
   const reads = new ColdReads({
     clock,
+    memoryScale,
     readInThread: (keys, index) => {
       thread.indexes.push(index);
       thread.reads.push(keys);
@@ -43,19 +45,24 @@ describe('reads from a cold disk', () => {
     expect(reads.prefetch(['d']), 'prefetched rows are always fast').to.not.equal(undefined);
   });
 
-  it('get one more thread at a time, up to four', async () => {
-    const { clock, thread, reads, noteReads } = coldReadsUnderTest();
-    noteReads(5, 2);
-    thread.result = () => sleep(clock, 1).then(() => 100);
-    const threadCounts = [];
-    for (const keyCount of [64, 64, 64, 64, 64, 1]) {
-      const keys = MANY_KEYS.slice(0, keyCount);
-      await clock.until(Promise.all(keys.map((key) => reads.prefetch([key])!)));
-      expect(thread.reads.splice(0).flat()).to.deep.equal(keys);
-      threadCounts.push(new Set(thread.indexes.splice(0)).size);
-    }
-    expect(threadCounts).to.deep.equal([1, 2, 3, 4, 4, 1]);
-  });
+  for (const [memoryScale, expected] of [
+    [1, [1, 2, 3, 4, 4, 1]],
+    [0.5, [1, 2, 2, 2, 2, 1]],
+  ] as const) {
+    it(`get one more thread at a time, up to ${expected[4]} at the memory scale ${memoryScale}`, async () => {
+      const { clock, thread, reads, noteReads } = coldReadsUnderTest(memoryScale);
+      noteReads(5, 2);
+      thread.result = () => sleep(clock, 1).then(() => 100);
+      const threadCounts = [];
+      for (const keyCount of [64, 64, 64, 64, 64, 1]) {
+        const keys = MANY_KEYS.slice(0, keyCount);
+        await clock.until(Promise.all(keys.map((key) => reads.prefetch([key])!)));
+        expect(thread.reads.splice(0).flat()).to.deep.equal(keys);
+        threadCounts.push(new Set(thread.indexes.splice(0)).size);
+      }
+      expect(threadCounts).to.deep.equal(expected);
+    });
+  }
 
   for (const [what, result] of [
     ['finds the rows in memory', () => Promise.resolve(0)],

@@ -159,4 +159,14 @@ describe('the expiry schedule', () => {
       expect(await table.dueAt(START_MS)).to.deep.equal(['k']);
     });
   }
+
+  it('returns a key again later if its delete will reach the table late', async () => {
+    const table = new ScheduledTable();
+    table.put('a', START_MS);
+    const counts = [];
+    for (const afterMs of [0, 19_999, 20_000]) {
+      counts.push((await table.schedule.dueKeys(START_MS + afterMs, 10, 15_000)).length);
+    }
+    expect(counts).to.deep.equal([1, 0, 1]);
+  });
 });

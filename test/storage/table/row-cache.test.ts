@@ -22,7 +22,13 @@ class TextCache {
     this.#cache = new RowCache(bytesMax, () => 0);
   }
 
+  /** Offers the row twice if need be, so that a full cache takes it too. */
   keep(key: string, row?: StoredRow): void {
+    this.offer(key, row);
+    if (this.get(key) === undefined) this.offer(key, row);
+  }
+
+  offer(key: string, row?: StoredRow): void {
     this.drop(key);
     const bytes = Buffer.from(key);
     this.#cache.keep(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length), row);
@@ -208,6 +214,18 @@ describe('RowCache', () => {
     for (let index = 0; index < 1_000; index += 1) if (cache.get(`k${index}`) !== undefined) held += 1;
     // A row takes 76 bytes, and the index at most a quarter of all.
     expect(held).to.be.within(100, 20_000 / 76);
+  });
+
+  it('loses no row to a scan once it is full, but takes a key that misses twice', () => {
+    const cache = new TextCache(20_000);
+    const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
+    for (const key of keys) cache.keep(key, row('x'.repeat(50)));
+    for (let index = 0; index < 10_000; index += 1) cache.offer(`scanned${index}`, row('x'.repeat(50)));
+    expect(keys.slice(-100).filter((key) => cache.get(key) === undefined)).to.deep.equal([]);
+    cache.offer('hot', row('1'));
+    expect(cache.get('hot')).to.equal(undefined);
+    cache.offer('hot', row('1'));
+    expect(cache.get('hot')).to.deep.equal(row('1'));
   });
 
   it('keeps no row that would take a quarter of it, and none at all without room', () => {

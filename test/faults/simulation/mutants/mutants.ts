@@ -916,7 +916,13 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'live-keys-deleted-with-expired-ones',
     bug: 'wrong-expiry',
     story: 'a key that had expired is deleted though it was written anew meanwhile',
-    edits: [{ file: 'write/background/expirer.ts', from: '!table.hasChanged(key, foundAtLsn)', to: 'true' }],
+    edits: [
+      {
+        file: 'write/background/expirer.ts',
+        from: '!table.hasChanged(key, foundAtLsns.get(key)!)',
+        to: 'true',
+      },
+    ],
     plan: { ...EXPIRING_KEYS, operations: FEW, thinkMs: 20 },
     caughtAt: 5,
   },

@@ -1,0 +1,17 @@
+import { totalmem } from 'node:os';
+import { MIB } from '../base/limits.ts';
+
+/** The factor by which a node shrinks its caches and its backlog, so that they fit into a small memory. */
+export type MemoryScale = 1 | 0.5 | 0.25;
+
+/** This is somewhat less than 1 GiB, of which a machine's kernel takes a part. */
+const AMPLE_BYTES = 900 * MIB;
+
+/** The memory of the machine, or of the process's container or systemd unit if that is less. */
+export function memoryLimitBytes(): number {
+  return Math.min(process.constrainedMemory() || Infinity, totalmem());
+}
+
+export function memoryScale(limitBytes = memoryLimitBytes()): MemoryScale {
+  return limitBytes >= AMPLE_BYTES ? 1 : limitBytes >= AMPLE_BYTES / 2 ? 0.5 : 0.25;
+}

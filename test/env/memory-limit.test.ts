@@ -1,0 +1,20 @@
+import { totalmem } from 'node:os';
+import { expect } from 'chai';
+import { restore, stub } from 'sinon';
+import { GIB, MIB } from '../../lib/base/limits.ts';
+import { memoryLimitBytes, memoryScale } from '../../lib/env/memory-limit.ts';
+
+describe('the memory limit', () => {
+  afterEach(() => restore());
+
+  it("is the container's, or the machine's if that is less or the only one", () => {
+    const constrained = stub(process, 'constrainedMemory');
+    const limits = [64 * MIB, 2 ** 64, 0].map((bytes) => (constrained.returns(bytes), memoryLimitBytes()));
+    expect(limits).to.deep.equal([64 * MIB, totalmem(), totalmem()]);
+  });
+
+  it('scales caches down below 1 GiB, but not for the part that a kernel takes', () => {
+    const limits = [64 * GIB, 950 * MIB, 768 * MIB, 512 * MIB, 470 * MIB, 256 * MIB];
+    expect(limits.map((bytes) => memoryScale(bytes))).to.deep.equal([1, 1, 0.5, 0.5, 0.5, 0.25]);
+  });
+});
