@@ -6,6 +6,8 @@ export type MemoryScale = 1 | 0.5 | 0.25;
 
 /** This is somewhat less than 1 GiB, of which a machine's kernel takes a part. */
 const AMPLE_BYTES = 900 * MIB;
+/** Threads and heaps do not shrink, and the table needs some page cache too. */
+const MODERATE_BYTES = 640 * MIB;
 
 /** The memory of the machine, or of the process's container or systemd unit if that is less. */
 export function memoryLimitBytes(): number {
@@ -13,5 +15,5 @@ export function memoryLimitBytes(): number {
 }
 
 export function memoryScale(limitBytes = memoryLimitBytes()): MemoryScale {
-  return limitBytes >= AMPLE_BYTES ? 1 : limitBytes >= AMPLE_BYTES / 2 ? 0.5 : 0.25;
+  return limitBytes >= AMPLE_BYTES ? 1 : limitBytes >= MODERATE_BYTES ? 0.5 : 0.25;
 }

@@ -14,7 +14,7 @@ describe('the memory limit', () => {
   });
 
   it('scales caches down below 1 GiB, but not for the part that a kernel takes', () => {
-    const limits = [64 * GIB, 950 * MIB, 768 * MIB, 512 * MIB, 470 * MIB, 256 * MIB];
-    expect(limits.map((bytes) => memoryScale(bytes))).to.deep.equal([1, 1, 0.5, 0.5, 0.5, 0.25]);
+    const limits = [64 * GIB, 950 * MIB, 768 * MIB, 640 * MIB, 512 * MIB, 256 * MIB];
+    expect(limits.map((bytes) => memoryScale(bytes))).to.deep.equal([1, 1, 0.5, 0.5, 0.25, 0.25]);
   });
 });

@@ -72,7 +72,7 @@ export class ColdReads {
     // A failure counts as 0 ms, so that prefetching turns off if it keeps failing.
     const durationMs = await this.#options.readInThread(keys, index).catch(() => 0);
     backlogs[index]! -= keys.length;
-    const threadsMax = THREADS_MAX * (this.#options.memoryScale ?? 1);
+    const threadsMax = (this.#options.memoryScale ?? 1) < 1 ? THREADS_MAX / 2 : THREADS_MAX;
     if (index === backlogs.length - 1 && backlogs.length < threadsMax) backlogs.push(0);
     this.#addSamples(durationMs / keys.length, keys.length);
   }
