@@ -21,7 +21,8 @@ describe('monitoring', () => {
 
   it('counts calls by kind, keys, expired keys and evictions', async () => {
     await primary.fill(100, { value: () => 'v'.repeat(1_000) });
-    for (let index = 0; index < 100; index += 1) await primary.get(`key${index}`);
+    // A full cache admits a row at its second miss.
+    for (let index = 0; index < 200; index += 1) await primary.get(`key${index >> 1}`);
     await primary.request('POST', '/touch/key0?ttl=1ms', {
       headers: { 'idempotency-key': 'once' },
       body: '',
@@ -41,9 +42,9 @@ describe('monitoring', () => {
           valueOf(`request_duration_seconds_count{call="${call}"}`),
         ),
       ),
-    ).to.deep.equal([100, 100, 1, 0]);
+    ).to.deep.equal([200, 100, 1, 0]);
     expect(await valueOf('request_duration_seconds_sum{call="set"}')).to.be.above(
-      await valueOf('request_duration_seconds_sum{call="get"}'),
+      (await valueOf('request_duration_seconds_sum{call="get"}')) / 2,
     );
     expect(await valueOf('cache_evictions_total')).to.be.within(30, 100);
     expect(await valueOf('table_bytes')).to.be.above(99_000);
