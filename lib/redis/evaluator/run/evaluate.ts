@@ -71,6 +71,7 @@ export interface Evaluation extends Pick<
   | 'reads'
   | 'writes'
   | 'removals'
+  | 'deadlineReads'
   | 'needsValues'
   | 'missingListings'
   | 'missingPages'
@@ -85,6 +86,8 @@ export interface Evaluation extends Pick<
   readonly unreadCount: number;
   /** A bulk script's unguarded keys (bulk-script.ts). `reads`, `writes` and `removals` omit them. */
   readonly bulk?: BulkKeys;
+  /** The rows that a worker has guessed (guessed-rows.ts). The evaluation holds only if all are right. */
+  readonly guesses?: Rows['items'];
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
@@ -242,7 +245,7 @@ function warnOfLimit({ transaction: { metLimit }, warnings }: View, commands: re
 /** If data was missing, the written values are dropped, to save copying them between threads. */
 function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings } = view;
-  const { unread, hasWholeRead, usesTime, hasMissingData } = view;
+  const { unread, deadlineReads, hasWholeRead, usesTime, hasMissingData } = view;
   if (hasMissingData) {
     writes.forEach((item, key) => item && writes.set(key, { value: '', keepsValue: false }));
   }
@@ -252,6 +255,7 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
     reads,
     writes,
     removals,
+    deadlineReads,
     needsValues,
     missingListings,
     missingPages,

@@ -5,6 +5,7 @@ import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Rows, StoredItem } from '../view/view.ts';
 import type { Evaluation } from './evaluate.ts';
+import type { GuessedRows } from './guessed-rows.ts';
 import type { Fetched, Miss, ScriptRequest } from './script-messages.ts';
 
 type Items = Map<Bytes, StoredItem | undefined>;
@@ -33,6 +34,7 @@ class FetchingMap<Value> extends Map<string, Value> {
 
 export class FetchedRows {
   readonly rows: Rows;
+  readonly guesses: Items = new Map();
   readonly #items: Items;
   readonly #pages: Map<string, Bytes | undefined>;
   readonly #writtenPages: LRUCache<string, Bytes>;
@@ -51,6 +53,7 @@ export class FetchedRows {
     items: Items,
     writtenPages: LRUCache<string, Bytes>,
     waitForAnswer: (miss: Miss) => Fetched,
+    guessedRows?: GuessedRows,
   ) {
     given.items.forEach((item, key) =>
       items.set(key, given.lacksValues && item ? { ...item, lacksValue: true } : item),
@@ -62,10 +65,19 @@ export class FetchedRows {
     const listings = new Map(given.listings);
     let waitCount = 0;
     const mayWait = (): boolean => (waitCount += 1) <= waitsMax;
+    const tryToGuess = (key: Bytes): boolean => {
+      const guess = guessedRows?.guess(key, given.nowMs);
+      if (guess === undefined) return false;
+      // Only WATCH needs a position, and watched rows are always given.
+      const item = guess.row && { ...guess.row, position: '' };
+      items.set(key, item);
+      this.guesses.set(key, item);
+      return true;
+    };
     this.rows = {
       ...given,
       items: new FetchingMap(items, (key) => {
-        if (mayWait()) this.#fetchRows([key], true);
+        if (!tryToGuess(key) && mayWait()) this.#fetchRows([key], true);
       }),
       listings: new FetchingMap(listings, (name) => {
         const { listing } = mayWait() ? this.#ask({ listing: name }) : {};
@@ -74,7 +86,8 @@ export class FetchedRows {
       pages: this.#pages,
       awaitPages: (key, ids) => this.#fetchPages(key, ids),
       awaitDeletedRows: (keys) => {
-        const missing = given.waitsForDeletes === true ? keys.filter((key) => !items.has(key)) : [];
+        if (given.waitsForDeletes !== true) return;
+        const missing = keys.filter((key) => !items.has(key) && !tryToGuess(key));
         if (missing.length > 0 && mayWait()) this.#fetchRows(missing, false);
       },
     };

@@ -10,6 +10,8 @@ import type { Bounds } from '../view/bounds.ts';
 export interface WorkerData {
   /** A shared flag. The main thread sets it to 1 after it has answered the worker's request for data. */
   readonly isAnswered: Int32Array;
+  /** A shared flag. The worker sets it to 1 when it guesses a row, so that it outlasts a killed worker. */
+  readonly hasGuessed: Int32Array;
   /** The worker's total CPU time at its last pause, in shared memory. */
   readonly pausedAtCpuMs: Float64Array;
   /** The same at the start of the current script. A time limit counts from the later of the two. */
@@ -36,6 +38,15 @@ export interface ScriptRequest extends NamedTransactions {
   readonly waitsMax: number | undefined;
   /** Allows a bulk script (see bulk-script.ts). */
   readonly bulk: BulkRequest | undefined;
+  /** Set by a caller that checks `Evaluation.guesses`. */
+  readonly guessing: Guessing | undefined;
+}
+
+export interface Guessing {
+  /** Identifies the access token and the database. A guess never uses the rows of another owner. */
+  readonly owner: string;
+  /** False if this run repeats the previous one. */
+  readonly mayGuess: boolean;
 }
 
 export interface BulkRequest {

@@ -38,6 +38,7 @@ export interface EvaluationOptions {
   /** Overrides the thread's time limit for this call. */
   readonly msMax?: number | undefined;
   readonly bulk?: ScriptRequest['bulk'];
+  readonly guessing?: ScriptRequest['guessing'];
   readonly bounds?: Bounds;
 }
 
@@ -52,6 +53,7 @@ export class ScriptThread {
   readonly #clock: Clock;
   readonly #settings: ThreadSettings;
   readonly #isAnswered = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  readonly #hasGuessed = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   readonly #pausedAtCpuMs = new Float64Array(new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT));
   readonly #scriptAtCpuMs = new Float64Array(new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT));
   #worker: Worker | undefined;
@@ -63,6 +65,11 @@ export class ScriptThread {
   constructor(clock: Clock, settings: ThreadSettings) {
     this.#clock = clock;
     this.#settings = settings;
+  }
+
+  /** True if the latest evaluation has guessed a row, even if it has failed. */
+  get hasGuessed(): boolean {
+    return Atomics.load(this.#hasGuessed, 0) === 1;
   }
 
   /**
@@ -78,13 +85,15 @@ export class ScriptThread {
       fetch,
       waitsMax = Infinity,
       bulk,
+      guessing,
       bounds,
       msMax = this.#settings.msMax,
     }: EvaluationOptions = {},
   ): Promise<Evaluation> {
     const call = this.#lastCall.then(() => {
       signal?.throwIfAborted();
-      return this.#call(transactions, { rows, bounds, waitsMax: fetch && waitsMax, bulk }, { fetch, msMax });
+      const request = { rows, bounds, waitsMax: fetch && waitsMax, bulk, guessing };
+      return this.#call(transactions, request, { fetch, msMax });
     });
     // The caller handles the error. The next call only needs to know that this call has finished.
     this.#lastCall = call.catch(() => {});
@@ -123,6 +132,7 @@ export class ScriptThread {
     request: Omit<ScriptRequest, keyof NamedTransactions>,
     { fetch, msMax }: { readonly fetch: Fetch | undefined; readonly msMax: number },
   ): Promise<Evaluation> {
+    Atomics.store(this.#hasGuessed, 0, 0);
     const worker = await this.untilReady();
     const late = Promise.withResolvers<never>();
     // Avoid an unhandled rejection if the timeout fires during a fetch, when nothing awaits this promise.
@@ -162,6 +172,7 @@ export class ScriptThread {
       execArgv: [],
       workerData: {
         isAnswered: this.#isAnswered,
+        hasGuessed: this.#hasGuessed,
         pausedAtCpuMs: this.#pausedAtCpuMs,
         scriptAtCpuMs: this.#scriptAtCpuMs,
         lua,

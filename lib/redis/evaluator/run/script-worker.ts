@@ -15,6 +15,7 @@ import {
 import { divideBulk, fitsBatch } from './bulk-script.ts';
 import { type Evaluation, type Transaction, evaluate, namedKeysOf } from './evaluate.ts';
 import { FetchedRows } from './fetched-rows.ts';
+import { GuessedRows } from './guessed-rows.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import { ScoreCache } from '../stored/score-cache.ts';
 import type { Interpreter, StoredItem } from '../view/view.ts';
@@ -26,10 +27,12 @@ const SMALL_REPLY_BYTES_MAX = 16 * KIB;
 const WRITTEN_PAGE_BYTES_MAX = 4 * MIB;
 
 const port = parentPort!;
-const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua, scoreCacheSizes } = workerData as WorkerData;
+const { isAnswered, hasGuessed, pausedAtCpuMs, scriptAtCpuMs, lua, scoreCacheSizes } =
+  workerData as WorkerData;
 const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LRUCache<string, Bytes>({ maxSize: WRITTEN_PAGE_BYTES_MAX });
 const scripts = new ReceivedScripts();
+const guessedRows = new GuessedRows(hasGuessed);
 /** The rows of the latest bulk script, by `BulkRequest.id`. Fetching them again for a rerun is slow. */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 
@@ -39,6 +42,7 @@ async function prepare(): Promise<void> {
   const loaded = lua && (await (await import('../lua/interpreter.ts')).loadInterpreter(lua));
   const interpreter: Interpreter = (view, call) => {
     scriptAtCpuMs[0] = cpuMsOf(process.threadCpuUsage());
+    guessedRows.source = call.source;
     return loaded!(view, call);
   };
   port.on('message', function onRequest(request: ScriptRequest): void {
@@ -72,15 +76,27 @@ function answerTo(request: ScriptRequest, interpreter: Interpreter): WorkerMessa
 
 function evaluateFetching(
   transactions: readonly Transaction[],
-  { rows, bounds, waitsMax, bulk }: ScriptRequest,
+  { rows, bounds, waitsMax, bulk, guessing }: ScriptRequest,
   interpreter: Interpreter,
 ): Evaluation {
   if (waitsMax === undefined) return evaluate(transactions, rows, { interpreter, bounds });
   const items = bulkItems.get(bulk?.id ?? '') ?? new Map<Bytes, StoredItem | undefined>();
-  const fetched = new FetchedRows(rows, waitsMax, items, writtenPages, waitForAnswer);
+  if (guessing !== undefined) guessedRows.beginRun(guessing);
+  const fetched = new FetchedRows(
+    rows,
+    waitsMax,
+    items,
+    writtenPages,
+    waitForAnswer,
+    guessing && guessedRows,
+  );
   if (bulk !== undefined) fetched.fetchAgain(bulk.changedKeys.filter((key) => !rows.items.has(key)));
   const evaluation = evaluate(transactions, fetched.rows, { interpreter, bounds });
   fetched.keepPages(evaluation);
+  if (guessing !== undefined) {
+    guessedRows.endRun(evaluation, items);
+    return { ...evaluation, guesses: fetched.guesses };
+  }
   if (bulk === undefined || fitsBatch(evaluation, bulk.batchKeysMax)) return evaluation;
   bulkItems.clear();
   bulkItems.set(bulk.id, items);
