@@ -1,14 +1,14 @@
 /** Runs Lua 5.1 scripts against a `View` of the keys, with the same results as Valkey. */
-import type { ReplyValue } from 'lua-redis-wasm';
 import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
 import type { Interpreter, View } from '../view/view.ts';
+import { encodeValue } from './abi.ts';
 import { CompiledScripts } from './compiled-scripts.ts';
 import { type LuaLimits, loadEngine } from './engine.ts';
 import { formatDouble } from '../resp/format-double.ts';
 import { runFromScript } from './script-calls.ts';
 import { type Script, parseShebang } from './shebang.ts';
-import { bufferOf, fromLua, parseDouble, toLua } from './values.ts';
+import { fromLua, parseDouble } from './values.ts';
 import { formatInteger, parseUnsigned } from './wide-integers.ts';
 
 interface Run extends Script {
@@ -35,8 +35,8 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
   };
   const engine = await loadEngine(
     {
-      runCommand: (argv) => answerCall(run, argv),
-      callHost: (name, args) => bufferOf(hostFunctions[name]!(...args)),
+      runCommand: (argv) => encodeValue(answerCall(run, argv), run.respVersion),
+      callHost: ([name, ...args]) => encodeValue(hostFunctions[name!]!(...args), 2),
       onSetResp: (version) => {
         run.respVersion = version;
       },
@@ -58,7 +58,7 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
       throw error;
     }
     const argv = [...args, ...compiled.argumentsFor(run.body), String(seed)];
-    const result = engine.evalWithArgs('return __run_script()', keys.map(bufferOf), argv.map(bufferOf));
+    const result = engine('return __run_script()', keys, argv);
     if (run.failure !== undefined && !view.hasMissingData) throw run.failure.error;
     if (Array.isArray(result)) return fromLua(result.values());
     // The step limit does not count on incomplete data, because the script will run again.
@@ -69,16 +69,16 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
 }
 
 /**
- * Handles a `redis.call`, and aborts the script if the command throws. Otherwise lua-redis-wasm would turn
- * the exception into an error reply, and the script would commit only some of its writes.
+ * Handles a `redis.call`, and aborts the script if the command throws. An exception that passed through Lua's
+ * C code would leave the interpreter corrupt.
  */
-function answerCall(run: Run, argv: Argv): ReplyValue {
+function answerCall(run: Run, argv: Argv): Reply {
   try {
-    if (run.failure === undefined) return toLua(replyOrEnd(run, argv), run.respVersion);
+    if (run.failure === undefined) return replyOrEnd(run, argv);
   } catch (error) {
     run.failure = { error };
   }
-  return toLua(END_OF_RUN, run.respVersion);
+  return END_OF_RUN;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { loadEngine } from '../../../../lib/redis/evaluator/lua/engine.ts';
-import { bytesOf, toLua } from '../../../../lib/redis/evaluator/lua/values.ts';
+import { encodeValue } from '../../../../lib/redis/evaluator/lua/abi.ts';
 import { loadInterpreter } from '../../../../lib/redis/evaluator/lua/interpreter.ts';
 import { GATEWAY_LIMITS } from '../../../../lib/redis/gateway/limits.ts';
 import { type Reply, type RespVersion, encodeReply } from '../../../../lib/redis/evaluator/resp/reply.ts';
@@ -32,14 +32,14 @@ describe('the Lua interpreter', () => {
     let version: RespVersion;
     const engine = await loadEngine(
       {
-        runCommand: () => toLua(reply, version),
-        callHost: () => null,
+        runCommand: () => encodeValue(reply, version),
+        callHost: () => encodeValue(null, 2),
         onSetResp: (chosen) => void (version = chosen),
       },
       GATEWAY_LIMITS.script.lua,
     );
     const seenIn = (chosen: RespVersion): string =>
-      bytesOf(engine.eval(`redis.setresp(${chosen}) return cjson.encode(redis.call('any'))`) as Buffer);
+      engine(`redis.setresp(${chosen}) return cjson.encode(redis.call('any'))`) as string;
     expect(seenIn(2)).to.equal('[["a","1"],["b"],"1.5"]');
     expect(seenIn(3)).to.equal('[{"map":{"a":"1"}},{"set":{"b":true}},{"double":1.5}]');
   });

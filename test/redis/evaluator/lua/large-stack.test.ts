@@ -7,9 +7,9 @@ const ENGINE = new URL('../../../../lib/redis/evaluator/lua/engine.ts', import.m
 const THREAD = `
   const { parentPort, workerData } = require('node:worker_threads');
   import(workerData.engine).then(async ({ loadEngine }) => {
-    const engine = await loadEngine({ runCommand: () => null, callHost: () => null, onSetResp() {} }, { memoryMib: 64 });
+    const engine = await loadEngine({}, { memoryMib: 64 });
     try {
-      engine.evalWithArgs(workerData.source);
+      engine(workerData.source);
       parentPort.postMessage('no error');
     } catch (error) {
       parentPort.postMessage(error.message);
