@@ -7,12 +7,14 @@ import { type Machine, MemoryCluster } from '../../../support/memory-cluster.ts'
 import { promote } from '../../../cluster/promotion/three-nodes.ts';
 import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 
-/** Polls for one blocked command. Its connection never closes, as behind a proxy. */
+/** Polls until one of its blocked commands ends. Its connection stays open if it freezes, as behind a proxy. */
 class PollingGateway {
   grant = Grant.ANONYMOUS;
   /** A frozen gateway sends no further poll. */
   isFrozen = false;
   pollCount = 0;
+  /** The connection of the latest poll. */
+  connection = { isGone: false, onGone: () => () => {} };
   /** The JSON of the command's outcome, or `session ended`. */
   outcome: string | undefined;
   readonly #primary: Machine;
@@ -22,11 +24,14 @@ class PollingGateway {
     this.#primary = primary;
   }
 
-  async block(command: string): Promise<void> {
+  async block(...commands: string[]): Promise<void> {
     this.#session = (await this.#poll([], [])).session;
     const terms = { grant: this.grant, durability: {}, needsRecord: false, noteKey: () => {} };
-    const write = { ...terms, document: documentOf([command]), request: newRequest() };
-    void this.keepPolling([{ id: 'place', write, waitedMs: 0, isRepeated: false }]);
+    const places = commands.map((command, index) => {
+      const write = { ...terms, document: documentOf([command]), request: newRequest() };
+      return { id: `place${index}`, write, waitedMs: 0, isRepeated: false };
+    });
+    void this.keepPolling(places);
   }
 
   async keepPolling(places: RegistrationWrite[] = [], withdrawals: string[] = []): Promise<void> {
@@ -39,7 +44,7 @@ class PollingGateway {
   }
 
   async #poll(places: RegistrationWrite[], withdrawals: string[]): Promise<WaitQueueAnswer> {
-    const caller = { isGone: false, onGone: () => () => {} };
+    const caller = (this.connection = { ...this.connection, isGone: false });
     const poll = { session: this.#session, number: this.pollCount, places, withdrawals, caller };
     const { text } = await executeRedis(this.#primary.node, [], { grant: this.grant, poll });
     return JSON.parse(text) as WaitQueueAnswer;
@@ -139,12 +144,42 @@ describe('a blocked command on the primary', () => {
       expect(gateway.pollCount).to.equal(1);
     });
 
+    describe('after the connection of an answered poll has closed', () => {
+      /** Returns a gateway whose latest poll was answered a moment ago, for a second command. */
+      async function disconnected(): Promise<PollingGateway> {
+        const gateway = new PollingGateway(primary);
+        gateways.push(gateway);
+        await cluster.clock.until(gateway.block('blpop other 0', 'blpop jobs 0'));
+        await cluster.clock.advance(1);
+        await run('rpush other mail');
+        await outcomeOf(gateway);
+        gateway.connection.isGone = true;
+        return gateway;
+      }
+
+      it('takes nothing', async () => {
+        await disconnected();
+        await run('rpush jobs mail');
+        expect(await run('llen jobs')).to.equal(1);
+      });
+
+      it('serves the next poll, because a proxy may close each connection', async () => {
+        const gateway = await disconnected();
+        const pushing = executeRedis(primary.node, ['rpush jobs letter']);
+        await cluster.clock.advance(1);
+        gateway.outcome = undefined;
+        void gateway.keepPolling();
+        await cluster.clock.until(pushing);
+        expect(await outcomeOf(gateway)).to.include('letter');
+      });
+    });
+
     it('does not wait for a command that takes nothing', async () => {
       await freeze([await block('xread block 0 streams s 0')]);
       expect(await durationMsOf('xadd s 1 job mail')).to.be.below(50);
     });
 
-    for (const withdrawals of [[], ['place']]) {
+    for (const withdrawals of [[], ['place0']]) {
       it(`serves a skipped command at its next poll, with ${withdrawals.length} withdrawals`, async () => {
         const gateway = await block();
         await freeze([gateway]);

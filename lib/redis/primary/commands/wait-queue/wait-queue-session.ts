@@ -16,7 +16,7 @@ export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
 const ANSWER_BYTES = 256 * KIB;
 /** Waiters whose ages differ by less than this, which may be network jitter, keep their order of arrival. */
 const JITTER_MS = 50;
-/** A poll proves for this long that its gateway is alive. */
+/** A poll proves for this long that its gateway is alive, unless its connection closes. */
 const ALIVE_MS = 100;
 /** The next poll is overdue this long after a response. */
 const NEXT_POLL_TIMEOUT_MS = 500;
@@ -34,6 +34,7 @@ export class WaitQueueSession implements WaiterSession {
   readonly #changed = new Broadcast();
   #lastNumber = 0;
   #lastPollMs = -Infinity;
+  #lastCaller: PollWrite['caller'] | undefined;
   #lifeTimer: Timer;
   #nextPollTimer: Timer | undefined;
   #youngestSinceMs = -Infinity;
@@ -46,12 +47,13 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /** Waits for all earlier polls, which may arrive out of order. Returns false if the session has ended. */
-  async takeTurn(number: number): Promise<boolean> {
+  async takeTurn({ number, caller }: PollWrite): Promise<boolean> {
     while (!this.isEnded && number > this.#lastNumber + 1) await this.#changed.next();
     if (number <= this.#lastNumber) this.end();
     if (this.isEnded) return false;
     this.#lastNumber = number;
     this.#lastPollMs = this.#clock.monotonicMs();
+    this.#lastCaller = caller;
     this.isUnresponsive = false;
     this.#nextPollTimer?.cancel();
     this.#lifeTimer.cancel();
@@ -63,10 +65,11 @@ export class WaitQueueSession implements WaiterSession {
   /**
    * Resolves with true if the gateway was alive at about `monotonicMs`. An open connection does not prove
    * that: the gateway may be frozen, or dead behind a proxy. So if the latest poll is too old, this answers
-   * it and waits for the next.
+   * it and waits for the next. It also waits if the connection of an answered poll has closed: either the
+   * gateway has died, or a proxy uses each connection only once.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
-    while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
+    while (this.#lastPollMs < monotonicMs - ALIVE_MS || this.#lastCaller!.isGone) {
       if (this.isUnresponsive || this.isEnded) return false;
       this.#answerHeldPoll?.();
       await this.#changed.next();
