@@ -36,6 +36,7 @@ export function problem(status: number, code: string): CannedAnswer {
  * It records each request as its method, target and body, and can hold it or answer in the node's place.
  */
 export class FaultyLink implements AsyncDisposable {
+  nodeUrl: string;
   /** This list leaves out the probes, and the read of facts that follows each. */
   readonly requests: string[] = [];
   probeCount = 0;
@@ -49,7 +50,6 @@ export class FaultyLink implements AsyncDisposable {
   losesAnswer: RegExp | undefined;
   readonly #forwarded = new Set<ClientRequest>();
   #probeReadsDue = 0;
-  readonly #nodeUrl: string;
   readonly #path: WritePath;
   readonly #server = createServer(
     (incoming, response) => void this.#serve(incoming, response).catch(() => response.destroy()),
@@ -58,7 +58,7 @@ export class FaultyLink implements AsyncDisposable {
 
   private constructor(nodeUrl: string, path: WritePath) {
     this.#path = path;
-    this.#nodeUrl = nodeUrl;
+    this.nodeUrl = nodeUrl;
   }
 
   /** For the optimistic path, the link answers the probe of `POST /redis` with 404, so a gateway never asks there. */
@@ -116,7 +116,7 @@ export class FaultyLink implements AsyncDisposable {
     if (canned !== undefined) return void response.writeHead(canned.status, canned.headers).end(canned.body);
     const send = async (): Promise<void> => {
       const { method, headers, url } = incoming;
-      const forwarded = request(this.#nodeUrl + url!, { method, headers }).end(body);
+      const forwarded = request(this.nodeUrl + url!, { method, headers }).end(body);
       this.#forwarded.add(forwarded.once('close', () => this.#forwarded.delete(forwarded)));
       const [answer] = (await once(forwarded, 'response')) as [IncomingMessage];
       if (url!.startsWith('/watch')) {
