@@ -35,7 +35,7 @@ describe('RollingDigest', () => {
     for (const rowId of rowIds) write(rowId, 'after');
     digest.settle();
     expect(readCount).to.be.within(904, 5000);
-    for (const rowId of rowIds) digest.scan(rowId, rows.get(rowId)!);
+    for (const rowId of rowIds) digest.scan(rowId, rows.get(rowId));
     expect(digest.endScan()).to.equal(true);
   });
 });
