@@ -99,7 +99,8 @@ export class DirectoryObjectStore implements ObjectStore {
     const prefix = this.#requiredPrefix;
     if (prefix === undefined || !name.startsWith(prefix)) return;
     const rootMark = await this.#readRootMark();
-    // The directory that once had the folder is the archive, even if it has been emptied since.
+    // The root's mark is the one that was read while the folder existed. So the same file system is still mounted,
+    // even if the folder has been deleted since.
     if (rootMark !== undefined && rootMark === this.#rootMark) return;
     const folder = `${this.#root}/${prefix.slice(0, -1)}`;
     if (!(await this.#disk.exists(folder))) {

@@ -69,7 +69,7 @@ export class HttpConnection implements ResponseListener {
     this.#owner.onClosed(this);
     if (pending === undefined) return;
     const error = cause ?? Object.assign(new Error('the connection was closed'), { code: 'ECONNRESET' });
-    // An abort may have any reason, which tells nothing about this request.
+    // The caller chooses an abort's reason, so that reason can't prove that the request never reached the node.
     pending.reject(transportErrorOf(this.#owner.url, error, { hasArrived: pending.abort.isAborted }));
     pending.body.end(transportErrorOf(this.#owner.url, error, { hasArrived: true }));
   }
