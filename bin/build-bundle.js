@@ -1,6 +1,7 @@
 // @ts-check
 /**
- * Writes shiplog-VERSION-linux-ARCH.tar.gz, which runs wherever it is unpacked, and prints its path.
+ * Writes shiplog-VERSION-linux-ARCH.tar.gz, which runs wherever it is unpacked, and prints its path. The same sources
+ * give the same bytes.
  *
  * Any system can build it for either processor. The dependencies are copied from the checkout, where `bin/setup` has
  * installed the lock file. The only binary among them is SQLite's, whose package has one for each platform.
@@ -10,8 +11,8 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { Option, program } from 'commander';
-import { create as createTar } from 'tar';
 import { messageOf } from '../lib/base/errors.ts';
+import { packBundle, writeListing } from '../lib/tools/installer/bundle.ts';
 import lock from '../package-lock.json' with { type: 'json' };
 import manifest from '../package.json' with { type: 'json' };
 
@@ -128,24 +129,10 @@ function addProgram(bundle) {
  * @param {string} archive
  */
 async function writeArchive(bundle, archive) {
+  await writeListing(bundle, name);
   const partial = `${archive}.partial`;
   try {
-    // The system's tar won't do: that of macOS lacks GNU's options, and adds entries for extended attributes.
-    await createTar(
-      {
-        file: partial,
-        cwd: dirname(bundle),
-        gzip: options.compression || { level: 0 },
-        strict: true,
-        // When root unpacks an archive, tar restores owners and modes. So they must not depend on the builder.
-        portable: true,
-        filter: (_, stats) => {
-          stats.mode = (stats.mode & ~0o7777) | (stats.mode & 0o100 ? 0o755 : 0o644);
-          return true;
-        },
-      },
-      [basename(bundle)],
-    );
+    fs.writeFileSync(partial, await packBundle(bundle, options.compression ? 6 : 0));
     fs.renameSync(partial, archive);
   } finally {
     fs.rmSync(partial, { force: true });

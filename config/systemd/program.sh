@@ -120,8 +120,8 @@ unpack_package() {
 
 stage_bundle() {
   [ "${unpacked##*-}" = "$architecture" ] ||
-    fail "the bundle is for ${unpacked##*-}, but this machine is $architecture: run 'npm run bundle -- --arch $architecture'," \
-      "and give 'shiplog init upgrade' a bundle for each processor of the cluster"
+    fail "the bundle is for ${unpacked##*-}, but this machine is $architecture:" \
+      "give 'shiplog init upgrade' a bundle for each processor of the cluster"
   mv "$unpacked" "$stage/release"
 }
 

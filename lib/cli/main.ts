@@ -79,7 +79,7 @@ async function run(): Promise<void> {
             : userDataDirectory(process.env),
           workingDirectory: process.cwd(),
         },
-        systemdDirectory: resolve(PROJECT_DIRECTORY, 'config/systemd'),
+        programDirectory: PROJECT_DIRECTORY,
         results: stdout,
       },
       process.argv[2],

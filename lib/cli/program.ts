@@ -14,8 +14,8 @@ export interface ProgramOptions {
   /** Starts a node and its HTTP listener. */
   readonly start: ServeOptions['start'];
   readonly cluster: ClusterCommandOptions;
-  /** `shiplog init` copies the unit and the install script from this directory. */
-  readonly systemdDirectory: string;
+  /** `shiplog init` copies the units and the install scripts from this directory, or all of it if it is a bundle. */
+  readonly programDirectory: string;
   /** Commands write large results, such as exports, to this stream. */
   readonly results: Writable;
 }
@@ -57,7 +57,7 @@ export async function createProgram(
       cluster: async () =>
         (await import('./commands/cluster.ts')).addClusterCommand(program, context, options.cluster),
       init: async () =>
-        (await import('./commands/init.ts')).addInitCommand(program, context, options.systemdDirectory),
+        (await import('./commands/init.ts')).addInitCommand(program, context, options.programDirectory),
       redis: async () => (await import('./commands/redis.ts')).addRedisCommand(program, context),
       config: async () => (await import('./commands/config.ts')).addConfigCommand(program, context),
       token: async () => (await import('./commands/token.ts')).addTokenCommand(program, context),

@@ -19,8 +19,7 @@ import {
 } from '../init/init-subcommands.ts';
 import { NodeRestart } from '../../tools/installer/node-restart.ts';
 
-/** @param systemdDirectory the program's `config/systemd`. */
-export function addInitCommand(program: Command, context: CommandContext, systemdDirectory: string): void {
+export function addInitCommand(program: Command, context: CommandContext, programDirectory: string): void {
   const creationOptions = [directoryOption(), daysOption(), listenOption(), ...newClusterOptions()];
   const restart = restartOptions();
   const init = new InitCommand(context.terminal);
@@ -30,7 +29,7 @@ export function addInitCommand(program: Command, context: CommandContext, system
 
   const folderOf: FolderOf = ({ dir, days, listen }) => ({
     directory: dir,
-    systemdDirectory,
+    programDirectory,
     days,
     listenAddress: listen,
   });

@@ -23,7 +23,7 @@ import {
 import { warnOfArchiveKey } from './archive-key-actions.ts';
 import { adminCommand, initCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
-import { readPackages } from '../../tools/installer/package-file.ts';
+import { ownPackage, readPackages } from '../../tools/installer/package-file.ts';
 import { type FileFlags, SHARED_FILES, collectSharedFiles } from '../../tools/installer/shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from '../../tools/installer/store-urls.ts';
 
@@ -58,7 +58,10 @@ export async function setUpCluster(
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));
   checkArbiter(undefined, cluster, flags);
-  const userFiles = await collectSharedFiles(context, flags, stores);
+  const userFiles = {
+    ...(await collectSharedFiles(context, flags, stores)),
+    ...(flags.package === undefined && (await ownPackage(options.programDirectory))),
+  };
   const restore = flags.restore && (await orderRestore(context, ownUrlsOf(stores, flags), flags));
   await ClusterFolder.create(context, { ...options, restore }, cluster, userFiles);
 
@@ -212,7 +215,7 @@ export async function renewCertificates(
   suggestInstalling(context, directory, cluster, machines);
 }
 
-/** Gives all folders another package, and this program's scripts and units. */
+/** Gives all folders other packages, by default this program's bundle, and this program's scripts and units. */
 export async function replacePackage(
   context: CommandContext,
   options: FolderOptions,
@@ -224,7 +227,15 @@ export async function replacePackage(
   const editor = new FolderEditor(environment, options);
   await editor.checkComplete(machines);
   await checkNoKeyIsLost(editor, cluster.nodes);
-  const files = await readPackages(environment.disk, packages);
+  const files = await (packages.length > 0
+    ? readPackages(environment.disk, packages)
+    : ownPackage(options.programDirectory));
+  if (Object.keys(files).length === 0) {
+    throw new ShiplogError(
+      'bad-flag',
+      'this command does not run from a bundle, so name the package to install',
+    );
+  }
   if (await editor.dropOutdatedBundle(cluster, files)) {
     terminal.warn('The folders had bundles for two processors. If the machines still differ, name both.');
   }
@@ -232,7 +243,9 @@ export async function replacePackage(
   await editor.update('client', { ...(await editor.clientFiles(cluster)), ...files });
   await editor.update('shared', files);
 
-  terminal.success(`put ${packages.join(' and ')} into the folders of ${options.directory}`);
+  terminal.success(
+    `put ${packages.join(' and ') || `Shiplog ${context.version}`} into the folders of ${options.directory}`,
+  );
   if (cluster.archive !== undefined && (await editor.read('shared', SHARED_FILES.archiveKeys)) === '') {
     const command = initCommand(options.directory, 'add-archive-key');
     terminal.warn(`The archive is not encrypted. To encrypt it after the upgrade, run: ${command}`);

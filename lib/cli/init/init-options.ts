@@ -135,8 +135,8 @@ export function newClusterOptions(): readonly Option[] {
     arbiterFile('--arbiter-key-file <file>', 'private key for --arbiter-cert-file'),
     new Option(
       '--package <file>',
-      'Shiplog package to install on the machines, from `npm run bundle` or `npm pack`; ' +
-        'repeat it with a bundle for each processor',
+      'bundle or npm package to install on the machines; repeat it with a bundle for each processor ' +
+        '(default: the bundle that this command runs from)',
     ).argParser(addFile),
     aliasOption(),
     new Option(

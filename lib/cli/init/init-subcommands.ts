@@ -69,11 +69,11 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
     },
     {
       name: 'upgrade',
-      argument: '<packages...>',
+      argument: '[packages...]',
       summary: 'prepare an upgrade',
       description:
-        "Copies a new Shiplog package, from `npm run bundle` or `npm pack`, into every machine's " +
-        'directory. If the machines have different processors, name a bundle for each.',
+        "Copies a new bundle or npm package into every machine's directory, by default the bundle that this " +
+        'command runs from. If the machines have different processors, name a bundle for each.',
       example: 'upgrade shiplog-VERSION-linux-x64.tar.gz',
       options: [],
       run: (packages, flags) => replacePackage(context, folderOf(flags), packages),

@@ -24,8 +24,8 @@ import { SHARED_FILES } from './shared-files.ts';
 
 export interface FolderPlace {
   readonly directory: string;
-  /** This is the program's `config/systemd`. */
-  readonly systemdDirectory: string;
+  /** The checkout, package or unpacked bundle that this command runs from. */
+  readonly programDirectory: string;
 }
 
 export const DROP_IN_FILE = 'init.conf';
@@ -159,11 +159,11 @@ export class FolderEditor {
       urls: `${urls.join('\n')}\n`,
       'redis.env': `SHIPLOG_URL=${urls.join(',')}\n`,
       [PASSWORD_FILE]: (await this.read('client', PASSWORD_FILE)) || `${randomId(this.#random)}\n`,
-      ...(await readFiles(this.#place.systemdDirectory, GATEWAY_FILES)),
+      ...(await readFiles(join(this.#place.programDirectory, 'config/systemd'), GATEWAY_FILES)),
     };
   }
 
   systemdFiles(): Promise<Files> {
-    return readFiles(this.#place.systemdDirectory, NODE_FILES);
+    return readFiles(join(this.#place.programDirectory, 'config/systemd'), NODE_FILES);
   }
 }

@@ -3,6 +3,7 @@ import { createGunzip } from 'node:zlib';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { GIB } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
+import { isBundle, packBundle } from './bundle.ts';
 import type { Files } from './private-files.ts';
 
 /** `config/systemd/program.sh` takes the second if the first is a bundle for the other processor. */
@@ -12,6 +13,7 @@ const GZIP_MAGIC = '1f8b';
 /** A tar file begins with the path of its first entry. */
 const TOP_FOLDER = /^(?:\.\/)?(?:package|shiplog-(?<version>[^/]+)-linux-(?<processor>\w+))\//;
 const PATH_BYTES = 100;
+const FASTEST_GZIP = 1;
 
 interface Package {
   readonly file: string;
@@ -34,10 +36,16 @@ export async function readPackages(disk: Disk, files: readonly string[]): Promis
   if (other.version !== last.version) {
     throw new ShiplogError(
       'bad-config',
-      `${other.file} has version ${other.version}, but ${last.file} has ${last.version}: build both from one checkout`,
+      `${other.file} has version ${other.version}, but ${last.file} has ${last.version}: take both from one release`,
     );
   }
   return { [PACKAGE_FILES.package]: last.content, [PACKAGE_FILES.secondBundle]: other.content };
+}
+
+/** Returns the bundle that this command runs from, or no file if it runs from a checkout or from npm's package. */
+export async function ownPackage(programDirectory: string): Promise<Files> {
+  if (!isBundle(programDirectory)) return {};
+  return { [PACKAGE_FILES.package]: await packBundle(programDirectory, FASTEST_GZIP) };
 }
 
 /** Returns the packages among the files of a folder. */
@@ -51,10 +59,7 @@ async function readPackage(disk: Disk, file: string): Promise<Package> {
   const isGzip = content.toString('hex', 0, 2) === GZIP_MAGIC && content.length <= GIB;
   const match = isGzip ? TOP_FOLDER.exec(await firstPathIn(file, content)) : null;
   if (match !== null) return { file, content, ...match.groups };
-  throw new ShiplogError(
-    'bad-config',
-    `${file} is no package, expected the file that \`npm run bundle\` or \`npm pack\` writes`,
-  );
+  throw new ShiplogError('bad-config', `${file} is no package, expected a release's bundle or npm package`);
 }
 
 /** Unpacks the whole archive, because gzip has its checksum at the end. */

@@ -140,7 +140,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
 
     const newer = bundle('2.0.0', 'x64');
     expect((await rejectionOf(folder.init('upgrade', arm64, newer))).message).to.include(
-      'build both from one checkout',
+      'take both from one release',
     );
     expect(secondBundles()).to.have.length(5);
     expect((await folder.init('upgrade', newer)).stderr).to.include('bundles for two processors');
@@ -333,6 +333,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       ['renew node1 --alias kv', 'a name of all nodes'],
       ['add 10.0.0.3 --alias kv', 'init add takes no --alias'],
       ['add 10.0.0.3 --manual-failover', 'has an arbiter'],
+      ['upgrade', 'does not run from a bundle'],
       ['upgrade file --days 9', 'init upgrade takes no --days'],
       ['renew --wait 5', 'init renew takes no --wait'],
       ['db1 --wait 5', 'takes no --wait'],

@@ -23,11 +23,7 @@ export class InitFolder {
     const program = new Command('shiplog')
       .exitOverride()
       .configureOutput({ writeOut: (text) => context.terminal.write(text), writeErr: () => {} });
-    addInitCommand(
-      program,
-      { ...context, environment: { ...environment, clock } },
-      join(PROJECT, 'config/systemd'),
-    );
+    addInitCommand(program, { ...context, environment: { ...environment, clock } }, PROJECT);
     const directory = args.includes('--dir') ? [] : ['--dir', this.path()];
     await program.parseAsync(['init', ...args, ...directory], { from: 'user' });
     return context.said;

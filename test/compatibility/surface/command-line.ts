@@ -18,7 +18,7 @@ export async function createCommandLine(checkout: Checkout, wanted?: string): Pr
     useClientFiles: () => {},
     start: () => Promise.reject(new Error('a node has to run as a process of its own')),
     cluster: { self: [checkout.launcher], defaultDataDirectory: 'data', workingDirectory: '.' },
-    systemdDirectory: 'config/systemd',
+    programDirectory: '.',
     results: new PassThrough().on('data', (chunk) => context.terminal.write(String(chunk))),
   };
   return { program: await createProgram(context, options, wanted), context };

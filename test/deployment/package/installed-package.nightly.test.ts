@@ -15,7 +15,7 @@ const TIMEOUT_MS = 900_000;
 
 describe('the manual', () => {
   it('has exactly the install commands that the tests run', () => {
-    const ofSetUp = ['npm ci', 'npm ci && npm pack', 'npm ci && npm run bundle -- --arch x64'];
+    const ofSetUp = ['npm ci'];
     expect(commandsOfManual()).to.have.members([...ofSetUp, ...Object.values(COMMANDS)]);
   });
 });

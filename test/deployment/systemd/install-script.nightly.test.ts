@@ -286,7 +286,7 @@ describe('the install scripts', () => {
       [
         'is for another architecture',
         { top: 'shiplog-1.0.0-linux-mips' },
-        `the bundle is for mips, but this machine is ${process.arch}: run 'npm run bundle -- --arch ${process.arch}'`,
+        `the bundle is for mips, but this machine is ${process.arch}: give 'shiplog init upgrade' a bundle`,
       ],
       ['needs a newer Node.js', { top: 'package' }, 'needs Node.js 999.0.0 or newer'],
       ['does not run', { script: 'exit 1' }, 'does not run on this machine'],

@@ -109,7 +109,7 @@ export const commandLine: FuzzTarget = {
       useClientFiles: () => {},
       start: understood,
       cluster: { self: ['/bin/false'], defaultDataDirectory: '/data', workingDirectory: '/' },
-      systemdDirectory: '/nowhere',
+      programDirectory: '/nowhere',
       results: nowhere,
     });
     program.hook('preAction', (_program, command) => {

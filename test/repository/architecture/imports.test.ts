@@ -39,6 +39,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   aws4: ['s3'],
   'fast-xml-parser': ['s3'],
   '@peculiar/x509': ['tools/installer'],
+  tar: ['tools/installer'],
   'abstract-level': ['client/adapters'],
   'express-session': ['client/adapters'],
   unstorage: ['client/adapters'],
@@ -90,6 +91,7 @@ const COSTLY = [
   'cli-table3',
   'fast-xml-parser',
   'string-width',
+  'tar',
   'node:http',
   'node:https',
 ];
