@@ -1,5 +1,6 @@
-# All checks are in .ci/run, and the job `test` provides the machine that the script expects. Every night, and when
-# started by hand, it adds the nightly suite. The job `macos` runs `npm test` as on a laptop, and `arm` as on a server.
+# All checks are in .ci/run, and the job `test` provides the machine that the script expects. Every night, for a
+# release, and when started by hand, it adds the nightly suite. The job `macos` runs `npm test` as on a laptop, and `arm`
+# as on a server.
 name: CI
 
 on:
@@ -9,6 +10,7 @@ on:
   schedule:
     - cron: '47 1 * * *'
   workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
@@ -38,7 +40,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: .ci/run ${{ contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name) && '--nightly' || '' }}
+      - run: .ci/run ${{ (github.ref_type == 'tag' || contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name)) && '--nightly' || '' }}
 
   macos:
     runs-on: macos-15

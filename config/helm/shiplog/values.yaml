@@ -3,7 +3,7 @@
 # The number of nodes, including the primary. With three, writes still get two copies while one pod restarts.
 replicas: 3
 
-# No image is published: build one with config/docker/Dockerfile, and push it to your registry.
+# A published chart names its image. In a checkout, build config/docker/Dockerfile, and push it to your registry.
 image:
   repository: shiplog
   # The default is the chart's appVersion.
