@@ -11,6 +11,7 @@ import { LuaWasmModule } from 'lua-redis-wasm';
 import { KIB, MIB } from '../../../base/limits.ts';
 import { readWhole } from '../../../env/disk/disk.ts';
 import { RealDisk } from '../../../env/disk/real-disk.ts';
+import { loadPackage } from '../../../env/load-package.ts';
 import type { Argv } from '../resp/argv.ts';
 import type { Bytes, RespVersion } from '../resp/reply.ts';
 import { type LuaValue, decodeValue, decodeWords, encodeWords } from './abi.ts';
@@ -135,7 +136,7 @@ async function instantiate(
 ): Promise<Library> {
   const wasm = await readWhole(new RealDisk(), fileURLToPath(LuaWasmModule.defaultWasmPath()));
   const compiled = await WebAssembly.compile(withMemory(wasm, memoryMib));
-  const runtime = (await import(LuaWasmModule.defaultModulePath())) as {
+  const runtime = loadPackage(fileURLToPath(LuaWasmModule.defaultModulePath())) as {
     default: (options: object) => Promise<unknown>;
   };
   let library!: Library;
