@@ -35,7 +35,10 @@ export async function useLossyFailover(session: Session): Promise<void> {
   await session.run('promote', promoted.url, '--yes', '--force', '--accept-loss', 'unknown');
   await session.run('forget', 'primary', '--url', promoted.url);
 
+  // The start waits for `/healthz`, which fails as soon as the node has learnt that it has diverged.
+  promoted.signal('SIGSTOP');
   const diverged = await session.start('ahead', '--follow', promoted.url);
+  promoted.signal('SIGCONT');
   await session.until(diverged, (status) => status.state === 'diverged');
   await session.run('rejoin', diverged.url, '--yes');
   await session.until(diverged, (status) => status.salvage.length > 0);
