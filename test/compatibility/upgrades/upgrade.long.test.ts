@@ -143,6 +143,7 @@ describe(`a cluster of ${release.version} and this version`, function () {
     expect(readFileSync(table).includes('earlylarge')).to.equal(true);
     replica.program = LAUNCHER;
     await replica.restart();
+    await eventually(async () => (await replica.request('GET', '/readyz')).status === 200);
     await expectTogether(primary, [replica], 'upgraded');
   });
 
