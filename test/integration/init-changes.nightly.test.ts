@@ -11,7 +11,6 @@ import { PROJECT } from '../deployment/package/user-machine.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import { eventually } from './init/eventually.ts';
-import { linesUnder } from './init/production-page.ts';
 import { SITE_REQUIREMENTS, Site } from './init/site.ts';
 import { whileWriting } from './init/while-writing.ts';
 
@@ -68,7 +67,7 @@ describe('changes to a cluster that shiplog init has made', function () {
 
     it('upgrades with the primary first, which hands over', async () => {
       await underWrites(async () => {
-        const printed = (await site.type(linesUnder('Upgrade').join('\n'))).split('\n');
+        const printed = (await site.type(`bin/shiplog init upgrade ${BUNDLE}`)).split('\n');
         const commands = [FIRST, SECOND].flatMap((address) =>
           printed.filter((line) => line.includes(`root@${address}`)),
         );

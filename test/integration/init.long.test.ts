@@ -1,6 +1,6 @@
 /**
  * The life of a cluster that `shiplog init` has made, with the commands of the manual. Each test goes
- * on from the one before. The machines already have the program, so `init` gets no `--package`.
+ * on from the one before. The machines already have the program, so `init` does not run from a bundle.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ const [NEW_FIRST, NEW_SECOND] = ['10.0.0.4', '10.0.0.5'] as const;
 const [LAST_FIRST, LAST_SECOND] = ['10.0.0.6', '10.0.0.7'] as const;
 const CURL = 'curl -sS --max-time 10 --cacert shiplog-cluster/ca.pem';
 const AS_ADMIN = '-H "Authorization: Bearer $(cat shiplog-cluster/admin.token)"';
-const [PACK, ...SET_UP] = linesUnder('Set up the nodes');
+const [UNPACK, ...SET_UP] = linesUnder('Set up the nodes');
 
 describe('a cluster that shiplog init has made', function () {
   this.bail(true);
@@ -39,7 +39,7 @@ describe('a cluster that shiplog init has made', function () {
   after(() => site?.close());
 
   it('is ready to fail over after at most eight commands', async () => {
-    expect([PACK!, ...SET_UP].flatMap((line) => line.split(' && '))).to.have.length.at.most(8);
+    expect([UNPACK!, ...SET_UP].flatMap((line) => line.split(' && '))).to.have.length.at.most(8);
     await type(SET_UP.slice(0, -1));
     await untilReadyToFailOver(FIRST);
     // The replica learns of the arbiter's record a moment after the primary.
@@ -149,7 +149,7 @@ describe('a cluster that shiplog init has made', function () {
 
   /** Types lines of the page into one shell, which stops at the first failure. */
   function type(lines: readonly string[]): Promise<string> {
-    const adapted = lines.map((line) => withSiteBucket(line).replace(/ --package \S+/, ''));
+    const adapted = lines.map((line) => withSiteBucket(line));
     return site.type(['set -e', ...adapted].join('\n'));
   }
 

@@ -1,5 +1,5 @@
 /**
- * Types the README's steps for production in a fresh copy of the checkout, on an imitation of a Mac with Apple silicon:
+ * Types the manual's steps for production in a fresh copy of the checkout, on an imitation of a Mac with Apple silicon:
  *
  * - Shiplog's scripts see `darwin` and `arm64` in `process`, and `uname` agrees. npm and the compiler do not, because
  *   their binaries have to run here.
@@ -15,11 +15,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import manifest from '../../../package.json' with { type: 'json' };
+import { linesUnder } from '../../integration/init/production-page.ts';
 import { requires } from '../../support/requires.ts';
 import { platformOfExecutable } from './executable-kind.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
-const PRELOAD = `if (/(bin\\/(fetch-node|build-bundle)\\.js|lib\\/cli\\/main\\.ts)$/.test(process.argv[1] ?? '')) {
+const PRELOAD = `if (/(bin\\/(fetch-node|build-(bundle|client|release))\\.js|lib\\/cli\\/main\\.ts)$/.test(process.argv[1] ?? '')) {
   Object.defineProperties(process, { platform: { value: 'darwin' }, arch: { value: 'arm64' } });
 }`;
 const PROGRAMS = {
@@ -28,7 +29,7 @@ const PROGRAMS = {
   tar: 'exec bsdtar "$@"',
 };
 
-describe("the README's steps for production on an imitated Mac", function () {
+describe("the manual's steps for production on an imitated Mac", function () {
   this.timeout(600_000);
   let directory: string;
   let checkout: string;
@@ -61,10 +62,9 @@ describe("the README's steps for production on an imitated Mac", function () {
     return (await promisify(execFile)('sh', ['-ec', commands], { cwd: checkout, env })).stdout;
   }
 
-  it('set the checkout up, build a bundle for Linux, and prepare the machines', async () => {
-    const section = fs.readFileSync(join(ROOT, 'README.md'), 'utf8').split('## Run it in production')[1]!;
-    const commands = /```console\n([^`]+)```/.exec(section)![1]!;
-    await type(commands.replaceAll(/^\$ /gm, '').replaceAll('VERSION', manifest.version));
+  it('set the checkout up, build a release, and prepare the machines', async () => {
+    const commands = ['npm run release', 'mv release/VERSION/* .', ...linesUnder('From a Mac or a checkout')];
+    await type(commands.join('\n').replaceAll('VERSION', manifest.version));
     expect(platformOfExecutable(join(checkout, 'node_modules/node/bin/node'))).to.equal('darwin-arm64');
 
     await type(
