@@ -223,10 +223,6 @@ export async function replacePackage(
 ): Promise<void> {
   const { terminal, environment } = context;
   const cluster = await readDescription(environment.disk, options.directory);
-  const machines = machinesOf(cluster);
-  const editor = new FolderEditor(environment, options);
-  await editor.checkComplete(machines);
-  await checkNoKeyIsLost(editor, cluster.nodes);
   const files = await (packages.length > 0
     ? readPackages(environment.disk, packages)
     : ownPackage(options.programDirectory));
@@ -236,6 +232,10 @@ export async function replacePackage(
       'this command does not run from a bundle, so name the package to install',
     );
   }
+  const machines = machinesOf(cluster);
+  const editor = new FolderEditor(environment, options);
+  await editor.checkComplete(machines);
+  await checkNoKeyIsLost(editor, cluster.nodes);
   if (await editor.dropOutdatedBundle(cluster, files)) {
     terminal.warn('The folders had bundles for two processors. If the machines still differ, name both.');
   }
