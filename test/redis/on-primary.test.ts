@@ -103,6 +103,51 @@ describe('a gateway whose primary decides', () => {
     expect(await rig.stored('k')).to.equal('job');
   });
 
+  describe('scripts of several clients that arrive together', () => {
+    const ADD =
+      "if ARGV[1] == 'loop' then while true do end end return redis.call('INCRBY', KEYS[1], ARGV[1])";
+
+    /** Returns the replies, and the number of transactions in each request to the primary. */
+    async function runTogether(calls: readonly (readonly string[])[]): Promise<[string[], number[]]> {
+      const wires = calls.map(() => rig.connect());
+      for (const [index, wire] of wires.entries())
+        await wire.call('eval', calls[index]![0]!, '1', 'warm', '0');
+      rig.link.requests.length = 0;
+      const replies = await Promise.all(
+        calls.map(([script, ...words], index) => wires[index]!.call('eval', script!, '1', ...words)),
+      );
+      const requests = new Set(rig.link.requests.filter((request) => ROUTE.test(request)));
+      return [replies, [...requests].map((request) => request.split('"commands"').length - 1)];
+    }
+
+    it('share a request with the same script on other keys, but not with another script', async () => {
+      const [replies, counts] = await runTogether([
+        [ADD, 'a', '1'],
+        [APPEND, 'b'],
+        [ADD, 'c', '3'],
+        [ADD, 'd', 'no number'],
+      ]);
+      expect(replies.slice(0, 3)).to.deep.equal([':1', ':1', ':3']);
+      expect(replies[3]).to.match(/^-ERR value is not an integer/);
+      expect(counts).to.have.members([3, 1]);
+    });
+
+    it('run once each, if one of them never ends (slow)', async () => {
+      const [replies] = await runTogether([
+        [ADD, 'a', '1'],
+        [ADD, 'b', 'loop'],
+        [ADD, 'c', '3'],
+      ]);
+      expect(replies[1]).to.match(/^-ERR the script was ended/);
+      expect([replies[0], replies[2], await rig.stored('a'), await rig.stored('c')]).to.deep.equal([
+        ':1',
+        ':3',
+        '1',
+        '3',
+      ]);
+    });
+  });
+
   describe('a script beyond the limits of the primary', () => {
     const SCRIPTS: Readonly<Record<string, readonly [script: string, reply: RegExp]>> = {
       'its steps': [`for i = 1, 3e6 do end ${APPEND}`, /^:1$/],

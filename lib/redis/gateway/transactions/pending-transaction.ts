@@ -7,13 +7,19 @@ import { COLLECTION_COMMANDS, dataCommandOf } from '../../evaluator/commands/dat
 import { mayBePartOfFill } from '../../evaluator/commands/fill-commands.ts';
 import { isPublish } from '../../evaluator/commands/messages.ts';
 import { keysAcrossDatabases } from '../../evaluator/commands/select.ts';
+import { isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import { isQualified } from '../../evaluator/stored/qualified-key.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { type Dequeue, type QueueRole, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { QueuedTransaction } from './key-queues.ts';
+
+const ONE_COLLECTION = Symbol('one collection');
+/** This is enough for the scripts of rate limiters and locks. */
+const SHARED_SCRIPT_KEYS_MAX = 4;
 
 /** A transaction with its client and its progress, from being queued to having a result. */
 export class PendingTransaction implements QueuedTransaction {
@@ -94,10 +100,20 @@ export class PendingTransaction implements QueuedTransaction {
     return mayShareDatabase && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
   }
 
-  /** True for a write to a single collection without a script, such as HSET and EXPIRE of one key. */
-  get writesOneCollection(): boolean {
-    if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;
-    return this.transaction.commands.some((argv) => nameOf(argv) in COLLECTION_COMMANDS);
+  /**
+   * Transactions of one kind may share a request although they have no key in common. Writes to a single collection,
+   * such as HSET and EXPIRE of one key, are one kind. Each script is a kind of its own, so that a slow script neither
+   * delays another nor gets it banned from the primary.
+   */
+  get sharedKind(): Bytes | typeof ONE_COLLECTION | undefined {
+    const { commands } = this.transaction;
+    if (!this.mayWrite || this.recorder !== undefined) return undefined;
+    if (this.hasScript) {
+      const isSmall = commands.length === 1 && this.keys.length <= SHARED_SCRIPT_KEYS_MAX;
+      return isSmall && !this.hasUndeclaredWrites && isEval(commands[0]!) ? commands[0]![1] : undefined;
+    }
+    const hasCollection = commands.some((argv) => nameOf(argv) in COLLECTION_COMMANDS);
+    return this.keys.length === 1 && hasCollection ? ONE_COLLECTION : undefined;
   }
 }
 

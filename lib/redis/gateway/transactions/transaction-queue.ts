@@ -6,6 +6,7 @@
  * - Those that have waited for the same keys.
  * - Blind writes, which need no read, even of different keys.
  * - Those that each write one collection, such as HSETs of different hashes.
+ * - Those that each run the same script on a few keys, such as a rate limiter's for different users.
  */
 import { assert } from '../../../base/errors.ts';
 import { MIB } from '../../../base/limits.ts';
@@ -22,8 +23,8 @@ import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
 /** A batch of blind writes is full at this size. */
 const SHARED_BATCH_BYTES = MIB / 4;
-/** Limits how many unrelated collections share a batch, because a conflict on one makes all of them retry. */
-const SHARED_COLLECTIONS_MAX = 32;
+/** Limits how many unrelated transactions share a batch, because a conflict on one makes all of them retry. */
+const UNRELATED_MAX = 32;
 
 export class TransactionQueue {
   readonly #dependencies: GroupDependencies;
@@ -127,8 +128,7 @@ export class TransactionQueue {
       const transactions = candidate.mayWrite ? this.#keyQueues.startGroup(candidate) : [candidate];
       for (const pending of transactions) this.#candidates.delete(pending);
       if (transactions.some((pending) => pending.blindWrites === undefined)) {
-        const mayShareBatch = transactions.length === 1 && candidate.recorder === undefined;
-        if (mayShareBatch && candidate.writesOneCollection) unrelated.push(candidate);
+        if (transactions.length === 1 && candidate.sharedKind !== undefined) unrelated.push(candidate);
         else void this.#run(transactions);
         continue;
       }
@@ -143,8 +143,10 @@ export class TransactionQueue {
     }
     if (blind.length > 0) void this.#run(blind);
     if (unrelated.length === 0) return;
-    for (const transactions of Map.groupBy(unrelated, (pending) => pending.database).values()) {
-      while (transactions.length > 0) void this.#runUnrelated(transactions.splice(0, SHARED_COLLECTIONS_MAX));
+    for (const ofDatabase of Map.groupBy(unrelated, (pending) => pending.database).values()) {
+      for (const ofKind of Map.groupBy(ofDatabase, (pending) => pending.sharedKind).values()) {
+        while (ofKind.length > 0) void this.#runUnrelated(ofKind.splice(0, UNRELATED_MAX));
+      }
     }
   }
 
