@@ -110,8 +110,9 @@ describe('a gateway whose primary decides', () => {
     /** Returns the replies, and the number of transactions in each request to the primary. */
     async function runTogether(calls: readonly (readonly string[])[]): Promise<[string[], number[]]> {
       const wires = calls.map(() => rig.connect());
-      for (const [index, wire] of wires.entries())
+      for (const [index, wire] of wires.entries()) {
         await wire.call('eval', calls[index]![0]!, '1', 'warm', '0');
+      }
       rig.link.requests.length = 0;
       const replies = await Promise.all(
         calls.map(([script, ...words], index) => wires[index]!.call('eval', script!, '1', ...words)),
