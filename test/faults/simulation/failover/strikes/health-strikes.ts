@@ -11,6 +11,8 @@ const NOTICED_MS = 3_000;
 const SLOW_HANDOVER_MS = 15_000;
 /** A write takes several syncs on each node, and waits for the group before it. */
 const SLOW_WRITE_MS = 15_000;
+/** A switchover asks every address that the target knows, and waits this long for one that a machine has left. */
+const SILENT_ADDRESS_MS = 1_600;
 const ARBITER_TIMEOUT_MS = 3_000;
 const WRITE_INTERVAL_MS = 400;
 const STALLS_MS = 8_000;
@@ -88,8 +90,9 @@ export const HEALTH_STRIKES = {
 
 /** In these drills the primary has to hand over. After a handover, none follows for minutes. */
 export const HANDOVERS = {
+  // The switchover fails on a disk without any room, and only then does the takeover begin.
   'primary-disk-full': async (scene) => ({
-    ...scene.takeover(NOTICED_MS),
+    ...scene.takeover(NOTICED_MS + ((scene.world.plan.moves ?? 0) > 0 ? SILENT_ADDRESS_MS : 0)),
     end: allOf(await fillPrimaryDisk(scene), keepWriting(scene)),
   }),
   'primary-disk-slow': (scene) => ({
