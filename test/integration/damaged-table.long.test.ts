@@ -38,7 +38,9 @@ describe('a table that somebody has changed behind the back of its node', () => 
       [primary, 'key1', '1'],
       [replica, 'key2', '2'],
     ] as const) {
-      expect((await node.request('GET', `/get/${key}?read=any`)).body).to.include('row-damaged');
+      const { body } = await node.request('GET', `/get/${key}?read=any`);
+      // The scrub may have found the row before this read, so the node may have repaired it already.
+      if (body !== value) expect(body).to.include('row-damaged');
       await eventually(async () =>
         (await node.request('GET', '/metrics')).body.includes('\nshiplog_table_repairs_total 1\n'),
       );
