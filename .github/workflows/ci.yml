@@ -22,7 +22,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     container:
       # Debian 12 with Node.js, npm and git. Steps run as root.
       image: node:24-bookworm
