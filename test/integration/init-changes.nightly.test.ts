@@ -11,6 +11,7 @@ import { PROJECT } from '../deployment/package/user-machine.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import { eventually } from './init/eventually.ts';
+import { BUCKET_ORIGIN, startBucket } from './init/site-bucket.ts';
 import { SITE_REQUIREMENTS, Site } from './init/site.ts';
 import { whileWriting } from './init/while-writing.ts';
 
@@ -206,6 +207,33 @@ describe('changes to a cluster that shiplog init has made', function () {
         const isRunning = 'readlink /opt/shiplog | grep -qsFf - /proc/[0-9]*/cmdline';
         expect(await on(address, `${isRunning} && shiplog --version`)).to.equal('99.0.0\n');
       }
+    });
+  });
+
+  describe('a pair with a plain archive', () => {
+    const bucket = `s3://backups/shop?endpoint=${BUCKET_ORIGIN}`;
+
+    before(async function () {
+      requires(this, 'minio');
+      await openSite();
+      await startBucket(site);
+      site.variables['AWS_SHARED_CREDENTIALS_FILE'] = `${site.home}/aws-credentials`;
+      await init(`${FIRST} ${SECOND} --bucket '${bucket}' --plain-archive --package ${BUNDLE}`);
+      await untilReadyToFailOver();
+    });
+    after(() => site?.close());
+
+    it('encrypts the archive with all its history', async () => {
+      const archiveStatus = async () =>
+        (await Promise.all([FIRST, SECOND].map(statusOf))).find(({ role }) => role === 'primary')?.archive;
+      await underWrites(() => eventually(async () => (await archiveStatus())?.position != null));
+      await underWrites(async () => {
+        await init('add-archive-key');
+        await eventually(async () => (await archiveStatus())?.encryption?.oldKeys[0]?.isNeeded === false);
+        await init('retire-archive-keys');
+      });
+      await eventually(async () => (await archiveStatus())?.encryption?.oldKeys.length === 0);
+      expect(await archiveStatus()).to.include({ gapCount: 0, error: null });
     });
   });
 

@@ -1,6 +1,6 @@
 /**
- * A pair as `shiplog init` sets it up, with TLS, tokens, a bucket and a gateway, goes through an upgrade by its
- * install scripts. Each test goes on from the one before.
+ * A pair as `shiplog init` sets it up, with TLS, tokens, an encrypted archive and two gateways, goes through an
+ * upgrade by its install scripts. Each test goes on from the one before.
  */
 import { appendFileSync, createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ const NODES = [
   { name: 'node1', address: '10.0.0.1' },
   { name: 'node2', address: '10.0.0.2' },
 ] as const;
-const GATEWAY_HOST = '10.0.0.11';
+const GATEWAY_HOSTS = ['10.0.0.11', '10.0.0.12'];
 const GATEWAY_SOCKET = '/run/shiplog-redis/redis.sock';
 const CHECKOUT = '/opt/checkout';
 const BUCKET = `s3://backups/shop?endpoint=${BUCKET_ORIGIN}`;
@@ -38,6 +38,10 @@ const SESSIONS_PER_WRITE = 50_000;
 const INVOICE_COUNT = 1_000;
 const CALLS_PER_STEP = 200;
 const LONG_WAIT = { withinMs: 300_000, intervalMs: 1_000 };
+/** The install scripts need this flag for a package that is not newer. */
+const BACK = '--use-package';
+/** The checkout may still have the version of the previous release. */
+const FORWARD = packageJson.version === OLD.version ? BACK : '';
 
 type Node = (typeof NODES)[number];
 
@@ -45,7 +49,8 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
   this.bail(true).timeout(15 * 60_000);
   const sessions = new Sessions();
   let site: Site;
-  let application: SessionApplication;
+  /** Each gateway's host has one application. */
+  const applications = new Map<string, SessionApplication>();
   /** The old release has deleted the invoices right after this position, and no session has changed before it. */
   let beforeMistake: string;
 
@@ -60,52 +65,43 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     );
     beforeMistake = (await primaryStatus()).positions.visible;
     await site.type('old/bin/shiplog keys invoice/ --delete --yes');
-    application = new SessionApplication(site.pathOn(GATEWAY_HOST, GATEWAY_SOCKET), sessions);
+    for (const host of GATEWAY_HOSTS) {
+      applications.set(host, new SessionApplication(site.pathOn(host, GATEWAY_SOCKET), sessions));
+    }
   });
   afterEach(function () {
     if (this.currentTest?.isFailed()) console.log(site.journals());
   });
   after(async () => {
-    await Promise.allSettled([application?.stop()]);
+    await Promise.allSettled(applications.values().map((application) => application.stop()));
     await site?.close();
   });
 
-  it('upgrades the replica and the gateway, and takes them back while the primary has the old release', async () => {
+  it('upgrades the replica and the gateways, and takes them back while the primary has the old release', async () => {
     const replica = (await inOrder('replica'))[0]!;
     await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
-    await installOnNodes([replica]);
-    await installGateway();
+    await installOnNodes([replica], FORWARD);
+    await installGateways(FORWARD);
     expect((await statuses())[NODES.indexOf(replica)]).to.include({
       role: 'replica',
       version: packageJson.version,
     });
 
     await site.type('bin/shiplog init upgrade old.tar.gz');
-    await installGateway();
+    await installGateways(BACK);
     const data = `/var/lib/shiplog/${replica.name}`;
     await site.type(
       `ssh root@${replica.address} 'systemctl stop shiplog@${replica.name} && mv -T ${data} ${data}.migrated'`,
     );
-    await installOnNodes([replica]);
+    await installOnNodes([replica], BACK);
     await expectVersion(OLD.version);
   });
 
-  it('upgrades the gateway, the primary and then the replica', async () => {
+  it('upgrades the primary, the replica and then the gateways', async () => {
     await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
-    await installGateway();
-    await installOnNodes(await inOrder('primary', 'replica'));
+    await installOnNodes(await inOrder('primary', 'replica'), FORWARD);
+    await installGateways(FORWARD);
     await expectVersion(packageJson.version);
-  });
-
-  it('encrypts the archive with all its history', async () => {
-    await typeAndInstall('bin/shiplog init add-archive-key');
-    await eventually(async () => {
-      const oldKeys = (await primaryStatus()).archive?.encryption?.oldKeys;
-      return oldKeys?.every(({ isNeeded }) => !isNeeded) === true;
-    }, LONG_WAIT);
-    await typeAndInstall('bin/shiplog init retire-archive-keys');
-    await eventually(async () => (await primaryStatus()).archive?.encryption?.oldKeys.length === 0);
-    expect((await primaryStatus()).archive).to.include({ gapCount: 0, error: null });
   });
 
   it('undoes a mistake from before the upgrade', async () => {
@@ -118,8 +114,19 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await expectAllInvoices();
   });
 
+  it('changes the key of the archive, with all its history', async () => {
+    await typeAndInstall('bin/shiplog init add-archive-key');
+    await eventually(async () => {
+      const oldKeys = (await primaryStatus()).archive?.encryption?.oldKeys;
+      return oldKeys?.every(({ isNeeded }) => !isNeeded) === true;
+    }, LONG_WAIT);
+    await typeAndInstall('bin/shiplog init retire-archive-keys');
+    await eventually(async () => (await primaryStatus()).archive?.encryption?.oldKeys.length === 0);
+    expect((await primaryStatus()).archive).to.include({ gapCount: 0, error: null });
+  });
+
   it('has lost no write', async () => {
-    await application.stop();
+    for (const application of applications.values()) await application.stop();
     await untilReadyToFailOver();
     for (const node of NODES) await expectAllSessions(sessions, urlOf(node));
   });
@@ -141,7 +148,9 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
   async function installOldRelease(): Promise<void> {
     const addresses = NODES.map(({ address }) => address);
-    const boots = [...addresses, GATEWAY_HOST].map((address) => site.boot(address, { checkoutAt: CHECKOUT }));
+    const boots = [...addresses, ...GATEWAY_HOSTS].map((address) =>
+      site.boot(address, { checkoutAt: CHECKOUT }),
+    );
     await Promise.all([startBucket(site), ...boots]);
     site.variables['AWS_SHARED_CREDENTIALS_FILE'] = join(site.home, 'aws-credentials');
     checkOut(OLD, join(site.home, 'old'));
@@ -149,7 +158,7 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     const top = `shiplog-${OLD.version}-linux-${process.arch}`;
     await site.type(`set -e
       cp -r old ${top} && ln -sfn ${CHECKOUT}/node_modules ${top}/node_modules && tar -czf old.tar.gz ${top}
-      old/bin/shiplog init ${addresses.join(' ')} --package old.tar.gz --bucket '${BUCKET}'`);
+      old/bin/shiplog init ${addresses.join(' ')} --package old.tar.gz --bucket '${BUCKET}' --encrypt-archive`);
 
     const folder = join(site.home, 'shiplog-cluster');
     for (const { name } of NODES) {
@@ -166,13 +175,17 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     });
     await Promise.all(NODES.map(({ address, name }) => runScript(address, name, 'install.sh')));
     await untilReadyToFailOver();
-    const dropIns = site.pathOn(GATEWAY_HOST, '/etc/systemd/system/shiplog-redis.service.d');
+    await Promise.all(GATEWAY_HOSTS.map(installOldGateway));
+  }
+
+  async function installOldGateway(host: string): Promise<void> {
+    const dropIns = site.pathOn(host, '/etc/systemd/system/shiplog-redis.service.d');
     mkdirSync(dropIns, { recursive: true });
     writeFileSync(
       join(dropIns, 'socket.conf'),
       `[Service]\nEnvironment="GATEWAY_FLAGS=--socket ${GATEWAY_SOCKET}"\n`,
     );
-    await runScript(GATEWAY_HOST, 'client', 'install-gateway.sh');
+    await runScript(host, 'client', 'install-gateway.sh');
   }
 
   async function importSessions(): Promise<void> {
@@ -183,17 +196,18 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await untilReadyToFailOver();
   }
 
-  /** The checkout may still have the version of the previous release, so it too needs `--use-package`. */
-  async function installOnNodes(nodes: readonly Node[]): Promise<void> {
+  async function installOnNodes(nodes: readonly Node[], flag: string): Promise<void> {
     for (const { address, name } of nodes) {
-      await runScript(address, name, 'install.sh --use-package');
+      await runScript(address, name, `install.sh ${flag}`);
       await untilAllWorks();
     }
   }
 
-  async function installGateway(): Promise<void> {
-    await application.during(() => runScript(GATEWAY_HOST, 'client', 'install-gateway.sh --use-package'));
-    await untilAllWorks();
+  async function installGateways(flag: string): Promise<void> {
+    for (const [host, application] of applications) {
+      await application.during(() => runScript(host, 'client', `install-gateway.sh ${flag}`));
+      await untilAllWorks();
+    }
   }
 
   async function runScript(address: string, folder: string, script: string): Promise<void> {
@@ -210,8 +224,10 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
   async function untilAllWorks(): Promise<void> {
     await untilReadyToFailOver();
-    const goal = application.progress + CALLS_PER_STEP;
-    await eventually(() => application.progress >= goal);
+    for (const application of applications.values()) {
+      const goal = application.progress + CALLS_PER_STEP;
+      await eventually(() => application.progress >= goal);
+    }
   }
 
   function untilReadyToFailOver(): Promise<void> {
@@ -221,7 +237,9 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
   async function expectVersion(version: string): Promise<void> {
     for (const status of await statuses()) expect(status).to.include({ version });
-    expect(await site.type(`ssh root@${GATEWAY_HOST} shiplog --version`)).to.equal(`${version}\n`);
+    for (const host of GATEWAY_HOSTS) {
+      expect(await site.type(`ssh root@${host} shiplog --version`)).to.equal(`${version}\n`);
+    }
   }
 
   async function expectAllInvoices(flags = ''): Promise<void> {
