@@ -2,6 +2,7 @@
 import { globSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { readableBytes } from '../../../lib/base/readable-units.ts';
+import { EXIT_CODES } from '../../../lib/cli/exit-codes.ts';
 import type { NodeName } from '../deployed/pair-folder.ts';
 import { whole } from '../markdown.ts';
 import { diskBytesRead } from '../process-figures.ts';
@@ -43,7 +44,15 @@ export async function verifyReplica(context: StepContext): Promise<void> {
   const { site, replica, report } = context;
   await site.process(replica).stop();
   report('verify: size of the log', readableBytes(bytesOf(`${site.folder}/${replica}/data/*/wal/*`)));
-  const run = (): Promise<unknown> => site.run(['verify', `${site.folder}/${replica}/data`], replica);
+  const run = async (): Promise<void> => {
+    // In a long run, the node has dropped the log of the import. Its rows can then not be compared with the log.
+    const { table } = await site.run<{ table: { olderCount: number } }>(
+      ['verify', `${site.folder}/${replica}/data`],
+      replica,
+      [0, EXIT_CODES.notChecked.code],
+    );
+    report('verify: rows older than the log', whole(table.olderCount));
+  };
   await measure(context, { label: 'verify', node: replica, pid: process.pid, run });
 }
 

@@ -42,7 +42,7 @@ export function readOptions(): SizesOptions {
 Each import begins with an empty pair, and the later steps use the table of the last one.
 random-import is slow for a large table. It scatters neighbouring keys over the disk, as real sessions do.
 With --memory, export, verify and archive-snapshot get a quarter of the table's size as page cache.
-TEST_PROGRAM=DIRECTORY measures another installation, such as the last release.
+TEST_PROGRAM=DIRECTORY measures another installation, which has to accept the flags of this one.
 The bytes written are the sum for both nodes, the archive and the command.`,
     )
     .parse()

@@ -114,9 +114,13 @@ export class Site {
   }
 
   /** Runs `shiplog` with `--json`, and returns what it prints. */
-  async run<Result>(args: readonly string[], machine: Machine = 'spare'): Promise<Result> {
+  async run<Result>(
+    args: readonly string[],
+    machine: Machine = 'spare',
+    acceptedCodes: readonly (number | null)[] = [0],
+  ): Promise<Result> {
     const command = this.start(machine, [LAUNCHER, ...args, '--json']);
-    if ((await command.exited) !== 0) {
+    if (!acceptedCodes.includes(await command.exited)) {
       throw new Error(`shiplog ${args[0]} ended with ${command.ending}: ${command.output}`);
     }
     return JSON.parse(command.stdout) as Result;
