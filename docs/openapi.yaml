@@ -1475,6 +1475,15 @@ components:
         outcome: { $ref: '#/components/schemas/WriteOutcome' }
         prefixes: { $ref: '#/components/schemas/TokenPrefixes' }
         damaged: { type: array, items: { type: string }, description: The first of the damaged collections that the import has skipped. }
+        undo:
+          description: >-
+            The parameters of the undo that reverts this import, with `position` as `until`. An empty prefix stands for all keys.
+            Only an import with an `id` gets it, and only if that undo reverts no other client's write.
+          type: object
+          required: [prefix, to]
+          properties:
+            prefix: { type: string }
+            to: { $ref: '#/components/schemas/Position' }
     ImportState:
       type: object
       required: [state, lines, position]

@@ -1,4 +1,5 @@
 import { readableBytes } from '../base/readable-units.ts';
+import { undoCommand } from '../base/undo-command.ts';
 import { PreconditionFailed } from '../client/index.ts';
 import { isSequenceType, markedTypeOf } from '../protocol/collection-mark.ts';
 import { collectionPreview } from '../redis/protocol/collection-preview.ts';
@@ -7,7 +8,7 @@ import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';
 import { KeyPast, type PastWrite } from './key-past.ts';
 import type { NodeClock } from './node-clock.ts';
-import { ask, byId, download, element, say, visible } from './page.ts';
+import { ask, byId, code, download, element, say, visible } from './page.ts';
 import { whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, sizeOf } from './stored-value.ts';
 import { TaskDialog } from './task-dialog.ts';
@@ -115,7 +116,7 @@ export class HistoryView {
 
   #compare(): void {
     const chosen = this.#chosen!;
-    const { writes } = this.#past!;
+    const { key, writes } = this.#past!;
     const { selectedIndex } = this.#base;
     const base = writes[selectedIndex === 0 ? writes.indexOf(chosen) + 1 : selectedIndex - 1];
     const { lines, remark } = differenceOf(comparedValueOf(base), comparedValueOf(chosen));
@@ -127,8 +128,9 @@ export class HistoryView {
     say(byId('p', 'added-legend'), `+ ${describe(chosen)}`, 'good');
     const note = byId('p', 'difference-note');
     if (hasPages(chosen.value)) {
-      const advice = ` To go back, run shiplog undo with --key and --to ${chosen.position}.`;
-      say(note, NO_MEMBERS + (this.#access.mayWrite ? advice : ''));
+      say(note, NO_MEMBERS);
+      const undo = undoCommand({ keys: { key }, to: chosen.position, until: 'now' });
+      if (this.#access.mayWrite) note.append(' To go back, run ', code(undo));
     } else if (hasPages(base?.value)) say(note, NO_MEMBERS);
     else say(note, lines.length === 0 ? 'The value is empty.' : remark);
     const box = byId('div', 'difference');

@@ -56,7 +56,7 @@ export function createDataServices(
     writes,
     routing,
     watches: new Watches(host, reads),
-    imports: new Imports({ reads, writes, storedFormOf }, host.clock),
+    imports: new Imports({ reads, writes, storedFormOf, engine: host.engine }, host.clock),
     past: new PastService(host, writes),
     admission,
     reservations,

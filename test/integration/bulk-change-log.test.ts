@@ -136,4 +136,36 @@ describe('the log of bulk changes', () => {
     await runUndoOf(imported);
     expect(await primary.get('user2')).to.equal(undefined);
   });
+
+  /** Imports two keys, and lets another client write a third one between them. Returns the entry of the log. */
+  async function importAround(first: string, other: string, last: string): Promise<Entry> {
+    const earlierCount = entriesOf('an import is done').length;
+    async function* lines(): AsyncGenerator<Buffer> {
+      yield Buffer.from(`${JSON.stringify({ key: first, value: 'imported' })}\n`);
+      await eventually(async () => (await primary.get(first)) === 'imported');
+      await primary.set(other, 'theirs');
+      yield Buffer.from(`${JSON.stringify({ key: last, value: 'imported' })}\n`);
+    }
+    const headers = { authorization: `Bearer ${TOKEN}` };
+    await (
+      await fetch(`${primary.url}/import`, { method: 'POST', headers, body: lines(), duplex: 'half' })
+    ).text();
+    await eventually(() => entriesOf('an import is done').length > earlierCount);
+    return entriesOf('an import is done').at(-1)!;
+  }
+
+  for (const [first, other, last, selection] of [
+    ['customer-profiles/ann', 'orders/1', 'customer-profiles/bob', 'PREFIX'],
+    ['apples/1', 'orders/2', 'pears/1', 'PREFIX'],
+    ['shared/1', 'shared/2', 'shared/3', 'PREFIX'],
+    ['again/1', 'again/1', 'again/2', 'PREFIX'],
+    ['own/1', 'owner', 'own/2', 'own/'],
+  ] as const) {
+    it(`spares a write of ${other} between the imported keys ${first} and ${last}`, async () => {
+      const imported = await importAround(first, other, last);
+      expect(imported['undo']).to.include(`undo --prefix ${selection} --to`);
+      await runUndoOf(imported);
+      expect(await primary.get(other)).to.equal('theirs');
+    });
+  }
 });

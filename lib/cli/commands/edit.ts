@@ -6,6 +6,7 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import type { Flags } from '../../base/shell-words.ts';
 import { isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
 import { beginsLikeRoot, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
@@ -15,14 +16,9 @@ import { describeWritten } from '../terminal/describe-written.ts';
 import { storedFormOf, withoutName } from '../../redis/collections/stored-form.ts';
 import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
+import { undoHint } from '../undo/undo-hint.ts';
 import { readValue } from '../../client/admin/read-value.ts';
-import {
-  type ClientFiles,
-  type Flags,
-  commandLine,
-  commandLineWithKey,
-  flagsOf,
-} from '../../env/observe/command-line.ts';
+import { type ClientFiles, commandLineWithKey, flagsOf } from '../../env/observe/command-line.ts';
 
 interface EditOptions extends ClientFiles {
   readonly url?: string;
@@ -84,7 +80,10 @@ message names the file that holds your text.`,
           });
           context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
           if (type !== undefined && markedTypeOf(withoutName(key, stored.toString())) === undefined) {
-            const undo = commandLine(['shiplog', 'undo'], { key, to: found!.position, ...nodeFlags });
+            const undo = undoHint(
+              { keys: { key }, to: found!.position, until: written.position ?? undefined },
+              options,
+            );
             context.terminal.warn(`The value is no longer a valid ${type}. To go back, run \`${undo}\`.`);
           }
         }

@@ -2,6 +2,7 @@ import type { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { undoCommand } from '../../base/undo-command.ts';
 import { historyLines } from '../../client/admin/past-calls.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { printable } from '../../env/observe/printable.ts';
@@ -20,12 +21,7 @@ import type { CommandContext } from '../command-context.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
-import {
-  type ClientFiles,
-  commandLine,
-  commandLineWithKey,
-  flagsOf,
-} from '../../env/observe/command-line.ts';
+import { type ClientFiles, commandLineWithKey, flagsOf } from '../../env/observe/command-line.ts';
 import { previewValue } from '../terminal/describe-value.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { writeResults } from '../terminal/write-results.ts';
@@ -166,7 +162,7 @@ function conclude({ terminal }: CommandContext, { key, listed, end }: Listing, f
     );
     return;
   }
-  const undo = commandLine(['shiplog', 'undo'], { key, to: 'POSITION', ...nodeFlags });
+  const undo = undoCommand({ keys: { key }, to: 'POSITION', until: 'now' }, { flags: nodeFlags });
   terminal.note(printable(`To put one of these values back: ${undo}`));
   if (earliest !== undefined && listed.some((entry) => isBefore(entry, earliest))) {
     const limit = `An undo goes back no further than ${earliest}.`;

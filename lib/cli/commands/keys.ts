@@ -14,7 +14,7 @@ import type { ClientFiles } from '../../env/observe/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { writeResults } from '../terminal/write-results.ts';
 import { compareKeys } from '../../protocol/key-order.ts';
-import { undoCommand } from '../undo/undo-command.ts';
+import { undoHint } from '../undo/undo-hint.ts';
 import { printableJson } from '../terminal/printable-json.ts';
 
 interface KeysCommandOptions extends KeysRange, ClientFiles, LagFlags {
@@ -223,6 +223,6 @@ async function deleteKeys(
   if (json === true) terminal.json({ deleted });
   else terminal.success(`OK, ${counted(deleted, 'key')} deleted`);
   if (deleted > 0 && to !== undefined) {
-    terminal.note(`To take it back: ${undoCommand({ keys: selected, to, until }, options)}`);
+    terminal.note(`To take it back: ${undoHint({ keys: selected, to, until }, options)}`);
   }
 }

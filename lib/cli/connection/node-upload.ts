@@ -8,7 +8,7 @@ import type { CommandContext } from '../command-context.ts';
 import { clientOf, connectionOf } from './node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import type { ClientFiles } from '../../env/observe/command-line.ts';
-import { undoCommand } from '../undo/undo-command.ts';
+import { undoHint } from '../undo/undo-hint.ts';
 import { BoundedImports } from '../../tools/import/bounded-imports.ts';
 import { ImportedKeys } from '../../tools/import/imported-keys.ts';
 
@@ -53,9 +53,11 @@ export function createUpload(
   const { stop, stopNow } = context.takeSignals();
   void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
   void stopNow.then(() => context.exitNow('outcomeUnknown'));
-  const imported = new ImportedKeys(options.undoTo === undefined ? undefined : earlierPrefix);
+  // The node knows only the keys of this attempt.
+  const imported =
+    options.undoTo === undefined || json === true ? undefined : new ImportedKeys(earlierPrefix);
   const bounded = new BoundedImports();
-  const arranged = arrange(json === true ? lines : imported.noting(lines));
+  const arranged = arrange(imported?.noting(lines) ?? lines);
   const upload = new ImportUpload({
     ...connectionOf(context, url),
     id: randomId(random),
@@ -71,13 +73,20 @@ export function createUpload(
   };
   const showRemarks = (): void => {
     for (const warning of bounded.warnings) context.terminal.warn(warning);
-    const { range: keys } = imported;
-    const [to, until] = [undoTo(), upload.account.position];
-    if (keys === undefined || to === undefined || until === null) return;
-    const isResumed = options.undoTo !== undefined;
+    const { undo, position: until } = upload.account;
+    const to = options.undoTo ?? undo?.to ?? undoTo();
+    if (json === true || to === undefined || until === null || until === to) return;
+    const isResumed = imported !== undefined;
+    // Nobody has watched the time between the attempts, so a resumed import never suggests all keys.
+    const prefix = isResumed ? imported.prefix || undefined : undo?.prefix;
+    const keys = prefix === undefined ? undefined : { prefix };
     const part = isResumed || options.skip === 0 ? 'it' : 'this part';
-    context.terminal.note(`To take ${part} back: ${undoCommand({ keys, to, until }, options)}`);
-    if (isResumed) {
+    context.terminal.note(`To take ${part} back: ${undoHint({ keys, to, until }, options)}`);
+    if (keys === undefined) {
+      context.terminal.note(
+        'Other clients may have written among the imported keys. Choose each PREFIX yourself, and check the preview.',
+      );
+    } else if (isResumed) {
       context.terminal.note('That also reverts what other clients wrote to those keys between the attempts.');
     }
   };

@@ -20,7 +20,7 @@ import type { CommandContext } from '../command-context.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { exitCodeOf } from '../exit-codes.ts';
 import { keepRunning } from '../terminal/keep-running.ts';
-import { undoCommand } from '../undo/undo-command.ts';
+import { undoHint } from '../undo/undo-hint.ts';
 import { type RedisImportOptions, codeOf, sourceOptionsOf } from './redis-import.ts';
 
 const REFRESH_MS = 250;
@@ -192,8 +192,7 @@ class FollowCommand {
     if (!isUndoable) {
       return this.#say('note', 'No undo is offered, because none would cover just the copied keys.');
     }
-    const keys = prefix === '' ? ({ all: 'yes' } as const) : { prefix };
-    this.#say('note', `To take it back: ${undoCommand({ keys, to, until }, this.#options)}`);
+    this.#say('note', `To take it back: ${undoHint({ keys: { prefix }, to, until }, this.#options)}`);
   }
 
   #say(kind: 'note' | 'warn' | 'fail' | 'success', text: string): void {

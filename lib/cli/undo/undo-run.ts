@@ -17,7 +17,7 @@ import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
 import { type ClientFiles, commandLineWithKey, flagsOf } from '../../env/observe/command-line.ts';
 import { isConfirmed } from '../terminal/question.ts';
-import { undoCommand } from './undo-command.ts';
+import { undoHint } from './undo-hint.ts';
 import {
   SAMPLE_HEADING,
   countLines,
@@ -160,8 +160,11 @@ export class UndoRun {
         : `It has changed at least ${counted(changed, 'key')}.`,
     );
     terminal.note(`To finish it: ${this.#command(report.to, report.until)}`);
-    // The undo may have written beyond the position that it reported last, so this command has no end.
-    terminal.note(`To take it back: ${this.#command(report.positionBefore)}`);
+    // The undo may have written beyond the position that it reported last.
+    terminal.note(`To take it back: ${this.#command(report.positionBefore, undefined)}`);
+    terminal.note(
+      "END is the position at which it broke off, which the primary's log has, or a time just after.",
+    );
     this.#context.exitWith('outcomeUnknown');
   }
 
@@ -195,8 +198,8 @@ export class UndoRun {
   }
 
   /** Returns the command for an undo of the same keys on the same node. */
-  #command(to: string, until?: string): string {
-    return undoCommand({ keys: this.#options.keys, to, until }, this.#options);
+  #command(to: string, until: string | undefined): string {
+    return undoHint({ keys: this.#options.keys, to, until }, this.#options);
   }
 
   get #historyAdvice(): string {

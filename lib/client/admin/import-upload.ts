@@ -43,6 +43,8 @@ export interface ImportAccount {
   readonly uncertainThroughLine?: number;
   /** The number of the line that caused the failure. */
   readonly line?: number;
+  /** The undo through `position` that reverts this upload and nothing else, if the node has named one. */
+  readonly undo?: { readonly prefix: string; readonly to: string };
 }
 
 export interface ImportEnd {
@@ -203,16 +205,18 @@ export class ImportUpload {
   }
 
   #note(
-    { lines, position, line, uncertainThroughLine }: Readonly<Record<string, unknown>>,
+    { lines, position, line, uncertainThroughLine, undo }: Readonly<Record<string, unknown>>,
     isExact: boolean,
   ): void {
     if (typeof lines !== 'number') return;
+    const { prefix, to } = (undo ?? {}) as Readonly<Record<string, unknown>>;
     this.#account = {
       lines,
       position: typeof position === 'string' ? position : this.#account.position,
       isExact,
       ...(typeof line === 'number' && { line }),
       ...(typeof uncertainThroughLine === 'number' && { uncertainThroughLine }),
+      ...(typeof prefix === 'string' && typeof to === 'string' && { undo: { prefix, to } }),
     };
   }
 

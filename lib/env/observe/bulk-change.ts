@@ -1,5 +1,5 @@
 /** The log fields of a bulk change: a flush, a range delete, an import or an undo. */
-import { commandLine } from './command-line.ts';
+import { undoCommand } from '../../base/undo-command.ts';
 import { loggedRange, shortFoldersOf } from './logged-key.ts';
 import type { LogFields } from './logger.ts';
 
@@ -9,30 +9,33 @@ export interface BulkChange {
   /** The number of changed keys, and the position after them. Both are missing at the start. */
   readonly keys?: number;
   readonly position?: string;
+  /** True if the range is wider than an import, and has another client's write. */
+  readonly hasOtherWriter?: boolean;
 }
 
 export function bulkChangeFields(change: BulkChange): LogFields {
   const { range, positionBefore, keys, position } = change;
-  const flags = { ...selectionOf(change), to: positionBefore, until: position };
-  const words = ['shiplog', 'undo', ...(Object.values(range).some(Boolean) ? [] : ['--all'])];
-  const undo = keys === 0 ? undefined : commandLine(words, flags);
+  const undo = keys === 0 ? undefined : loggedUndo(change);
   return { ...loggedRange(range), keys, positionBefore, position, undo };
 }
 
-/** Returns the part of a prefix that the log may show. One that several keys share is no key itself. */
-export function shownPartOf(prefix: string, keys: number): string {
-  const hasShortParts = shortFoldersOf(`${prefix}/`) === `${prefix}/`;
-  return keys > 1 && hasShortParts ? prefix : shortFoldersOf(prefix);
+function loggedUndo({ range, keys = 0, hasOtherWriter, positionBefore, position }: BulkChange): string {
+  const { prefix = '', from, before } = range;
+  const selection = before === `${from}\0` ? { key: from } : range;
+  const logged = loggedRange(range);
+  const command = undoCommand(
+    { keys: hasOtherWriter === true ? undefined : selection, to: positionBefore, until: position },
+    {
+      mayShow: (part) =>
+        part === 'prefix' ? mayShowPrefix(prefix, keys) : part !== 'key' && logged[part] === range[part],
+    },
+  );
+  // The log doubles each backslash. Pasted like that, `'\''` would end the quotes, and the shell would run the key.
+  return command.replaceAll(String.raw`'\''`, String.raw`'$$'\x27''`);
 }
 
-/** What may be a secret key gets a placeholder. A wider selection would revert other clients' writes. */
-function selectionOf({ range, keys = 0 }: BulkChange): Record<string, string | undefined> {
-  const { prefix = '', from, before } = range;
-  if (before === `${from}\0`) return { key: 'KEY' };
-  const logged = loggedRange(range);
-  return {
-    prefix: (shownPartOf(prefix, keys) === prefix ? prefix : 'PREFIX') || undefined,
-    'from-key': (logged['from'] === from ? from : 'FROM') || undefined,
-    'before-key': logged['before'] === before ? before : 'BEFORE',
-  };
+/** A prefix that several keys share is no key itself, so its last part need not be a folder. */
+function mayShowPrefix(prefix: string, keys: number): boolean {
+  const folders = keys > 1 ? `${prefix}/` : prefix;
+  return shortFoldersOf(folders) === folders;
 }

@@ -5,11 +5,9 @@
  * `"lines":500` means that the first 500 lines were stored, and no others. A client that misses the outcome
  * can get it from `GET /import?id=…`.
  */
-import { commonPrefix } from '../../base/common-prefix.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import { isPageKey } from '../../protocol/pages.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import { bulkChangeFields, shownPartOf } from '../../env/observe/bulk-change.ts';
+import { bulkChangeFields } from '../../env/observe/bulk-change.ts';
 import { loggedMessage } from '../../env/observe/logged-key.ts';
 import { callerOf } from '../access/caller.ts';
 import type { Grant } from '../access/grant.ts';
@@ -85,8 +83,6 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   const caller = callerOf(ctx);
   const positionBefore = formatPosition(node.reads.visiblePosition());
   if (announcesBody(ctx.req)) logger.info('an import begins', { ...caller, positionBefore });
-  let prefix: string | undefined;
-  let keys = 0;
   const signal = streams.open(ctx.res);
   if (ctx.req.headers.expect !== undefined) ctx.res.writeContinue();
   const progress = new ProgressLines(ctx, { node, request, clock, stallMs: bodyIdleMs() });
@@ -99,11 +95,7 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
     refusesEmpty,
     body,
     budget: requestBodies,
-    checkKey: (key) => {
-      grant.checkKey(key);
-      if (prefix === undefined || !key.startsWith(prefix)) prefix = commonPrefix(prefix ?? key, key);
-      if (!isPageKey(key)) keys += 1;
-    },
+    checkKey: (key) => grant.checkKey(key),
     onProgress: ({ durableLines, position }) => progress.show({ lines: durableLines, position }),
   });
   signal.addEventListener('abort', () =>
@@ -118,19 +110,22 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   body.stop(new Error('the import has ended'));
 
   const { durableLines: lines, position } = run;
-  const range = { prefix: shownPartOf(prefix ?? '', keys) };
+  const { prefix, keyCount: keys, hasOtherWriter } = run.footprint;
+  const to = formatPosition(run.footprint.positionBefore);
+  const change = { range: { prefix }, keys, hasOtherWriter, positionBefore: to };
+  const undo = id !== undefined && keys > 0 && !hasOtherWriter && { undo: { prefix, to } };
   logger.info(failure === undefined ? 'an import is done' : 'an import broke off', {
     ...caller,
     lines,
-    ...bulkChangeFields({ range, keys, positionBefore, position: formatPosition(position) }),
+    ...bulkChangeFields({ ...change, position: formatPosition(position) }),
     ...(failure !== undefined && { reason: loggedMessage(failure.cause) }),
   });
   if (ctx.res.destroyed) throw new ClientGoneError();
   if (failure === undefined) {
-    await progress.end({ type: 'done', lines, position });
+    await progress.end({ type: 'done', lines, position, ...undo });
     return;
   }
-  await progress.fail(failure, { ...failure.extra, position });
+  await progress.fail(failure, { ...failure.extra, position, ...undo });
 }
 
 async function showImport(ctx: HttpContext, options: RouteOptions): Promise<void> {

@@ -26,7 +26,19 @@ export interface ImportOptions extends UnderQuota {
   readonly onProgress: (running: RunningImport) => void;
 }
 
+/** What an undo of an import has to select. */
+export interface Footprint {
+  /** All keys that the import has written begin with this prefix. */
+  readonly prefix: string;
+  readonly keyCount: number;
+  /** The position just before the import's first write. */
+  readonly positionBefore: Position;
+  /** True if another client has written under the prefix between the import's first and last write. */
+  readonly hasOtherWriter: boolean;
+}
+
 export interface RunningImport {
+  readonly footprint: Footprint;
   /**
    * The number of lines, from the start of the body, that have reached the requested ack level. Skipped lines
    * count too.

@@ -21,12 +21,12 @@ import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
-import type { Reads } from '../read-api.ts';
 import type { PageHold } from '../../write/pages/page-keeper.ts';
 import { type BatchWrite, type Writes, executeBatch } from '../write-api.ts';
 import type { ImportOptions, RunningImport, StoredFormOf } from './import-api.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Value } from '../../protocol/value.ts';
+import { type FootprintSources, ImportFootprint } from './import-footprint.ts';
 import { ImportLines } from './import-lines.ts';
 import { InputPages, OPEN_ROOTS_MAX } from './input-pages.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
@@ -75,14 +75,14 @@ const NAMED_KEYS_MAX = 10;
 const LACKS_PAGES =
   'pages are missing from the input, or were edited there: change a large collection with a Redis client';
 
-export interface ImportingNode {
-  readonly reads: Pick<Reads, 'visiblePosition'>;
+export interface ImportingNode extends FootprintSources {
   readonly writes: Pick<Writes, 'execute' | 'untilBacklogApplied' | 'holdPages'>;
   readonly storedFormOf: StoredFormOf;
 }
 
 export class ImportRun implements RunningImport {
   readonly ended: Promise<ShiplogError | undefined>;
+  readonly footprint: ImportFootprint;
   readonly #node: ImportingNode;
   readonly #clock: Clock;
   readonly #options: ImportOptions;
@@ -124,6 +124,7 @@ export class ImportRun implements RunningImport {
     });
     this.#durableLines = options.skip;
     this.#position = node.reads.visiblePosition();
+    this.footprint = new ImportFootprint(node);
     this.ended = this.#run();
   }
 
@@ -146,6 +147,7 @@ export class ImportRun implements RunningImport {
       await Promise.all([this.#read(), this.#commitAll()]);
     } finally {
       this.#memory.release();
+      this.footprint.end();
       this.#hold?.[Symbol.dispose]();
     }
     if (this.#failure !== undefined) return this.#errorOf(this.#failure);
@@ -344,6 +346,7 @@ export class ImportRun implements RunningImport {
       this.#pending = { writes: [], bytes: 0, throughLine: 0 };
       this.#inFlightBytes = batch.bytes;
       this.#hasSpace.fire();
+      this.footprint.expect(batch.writes.map(({ operation }) => operation.key));
       try {
         const position = await this.#commitUndamaged(batch.writes);
         if (this.#hold !== undefined) {

@@ -1,11 +1,10 @@
 /**
- * Finds the prefix that all keys of an import share. An undo of that prefix touches fewer writes of other
- * clients than one of all keys, and a token that is limited to the prefix may run it.
+ * Finds the prefix that all keys of a resumed import share, for its undo. The node knows only the keys of the
+ * last attempt.
  */
 import { commonPrefix } from '../../base/common-prefix.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
-import type { UndoKeys } from '../../client/admin/past-calls.ts';
 import { peekFields } from '../../services/import/import-lines.ts';
 
 export class ImportedKeys {
@@ -19,10 +18,8 @@ export class ImportedKeys {
     this.#prefix = earlierPrefix;
   }
 
-  /** The keys that an undo has to cover, or undefined if no key has passed. */
-  get range(): UndoKeys | undefined {
-    if (this.#prefix === undefined) return undefined;
-    return this.#prefix === '' ? { all: 'yes' } : { prefix: this.#prefix };
+  get prefix(): string | undefined {
+    return this.#prefix;
   }
 
   /** Yields the chunks of JSON lines unchanged, and notes their keys. */
@@ -41,7 +38,7 @@ export class ImportedKeys {
     try {
       for (const line of lines) this.#note(line);
     } catch {
-      // The node judges the lines, and names an invalid one. The range of all keys is right in any case.
+      // The node judges the lines, and names an invalid one. The empty prefix is right in any case.
       this.#prefix = '';
     }
   }

@@ -96,7 +96,9 @@ describe('shiplog edit (slow)', () => {
     table.set(HASHED_KEY, `"name"\n${stored}`);
     const stderrOf = async (key: string, change: string): Promise<string> =>
       (await edit(key, `text=$(sed '${change}' "$1"); echo "$text" >"$1"`)).stderr;
-    expect(await stderrOf('user', 's/hash/hush/')).to.include('shiplog undo --key user --to 1.c04d-');
+    expect(await stderrOf('user', 's/hash/hush/')).to.match(
+      /shiplog undo --key user --to \S+ --until 1\.c04d-/,
+    );
     expect(await stderrOf(HASHED_KEY, 's/"7"/"8"/')).not.to.include('shiplog undo');
     expect(await stderrOf(HASHED_KEY, 's/hash/hush/')).to.include('is no longer a valid hash');
     expect(conditions).to.have.length(3);

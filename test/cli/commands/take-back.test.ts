@@ -1,4 +1,4 @@
-import { PassThrough } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { expect } from 'chai';
 import { Command } from 'commander';
 import { addHistoryCommand } from '../../../lib/cli/commands/history.ts';
@@ -7,7 +7,7 @@ import { addKeysCommand } from '../../../lib/cli/commands/keys.ts';
 import { addUndoCommand } from '../../../lib/cli/commands/undo.ts';
 import { localTime } from '../../../lib/cli/terminal/local-time.ts';
 import { connect } from '../../../lib/client/index.ts';
-import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { createTestContext } from '../test-context.ts';
 
 describe('the way back from a mistake, with a real node', () => {
@@ -21,13 +21,13 @@ describe('the way back from a mistake, with a real node', () => {
   after(() => cluster.dispose());
 
   /** Runs a command in this process, and returns its messages. */
-  async function shiplog(line: string, input = ''): Promise<string> {
+  async function shiplog(line: string, input: string | AsyncIterable<string> = ''): Promise<string> {
     const context = createTestContext({ SHIPLOG_URL: node.url });
     const program = new Command('shiplog').exitOverride();
     for (const add of [addUndoCommand, addImportCommand, addKeysCommand, addHistoryCommand]) {
       add(program, context, new PassThrough());
     }
-    context.stdin.end(input);
+    Readable.from(input).pipe(context.stdin);
     await program.parseAsync(line.split(' '), { from: 'user' });
     await context.environment.transport.close();
     return context.said.stderr;
@@ -58,6 +58,40 @@ describe('the way back from a mistake, with a real node', () => {
     expect(said).to.include('--prefix b --to').and.include(`--url ${node.url}`);
     await takeBack(said);
     expect(await valuesOf('b1', 'b2')).to.deep.equal(['old', undefined]);
+  });
+
+  const lineOf = (key: string): string => `${JSON.stringify({ key, value: 'imported' })}\n`;
+
+  it("leaves the prefix open if an import has another client's write among its keys", async () => {
+    async function* input(): AsyncGenerator<string> {
+      yield lineOf('apple').repeat(5_000);
+      await eventually(async () => (await node.get('apple')) === 'imported');
+      await node.set('order', 'theirs');
+      yield lineOf('pear');
+    }
+    const said = await shiplog('import', input());
+    expect(said).to.include('--prefix PREFIX --to').and.include('Other clients may have written');
+    await takeBack(said);
+    expect(await node.get('order')).to.equal('theirs');
+  });
+
+  it('covers neither the skipped lines of an import, nor the time before its first write', async () => {
+    async function* input(): AsyncGenerator<string> {
+      yield lineOf('skipped');
+      await node.set('part/2', 'theirs');
+      yield lineOf('part/1') + lineOf('part/3');
+    }
+    const said = await shiplog('import --skip 1', input());
+    expect(said).to.include('--prefix part/ --to');
+    await takeBack(said);
+    expect(await valuesOf('part/1', 'part/2')).to.deep.equal([undefined, 'theirs']);
+  });
+
+  it('does not select all keys for the time between the attempts of an import', async () => {
+    const to = await position();
+    await node.set('between', 'theirs');
+    const said = await shiplog(`import --skip 1 --undo-to ${to}`, lineOf('x') + lineOf('y'));
+    expect(said).to.include(`--prefix PREFIX --to ${to}`);
   });
 
   it('is not printed if nothing was written', async () => {

@@ -140,7 +140,7 @@ describe('shiplog undo', () => {
       expect(context.said.stderr).to.include(
         'It has changed at least 5 keys.\n' +
           'To finish it: shiplog undo --prefix order/ --to 1.c04d-10 --until 1.c04d-50\n' +
-          'To take it back: shiplog undo --prefix order/ --to 1.c04d-55\n',
+          'To take it back: shiplog undo --prefix order/ --to 1.c04d-55 --until END\n',
       );
       expect(context.exitCode).to.equal(6);
     }

@@ -1,6 +1,8 @@
+import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
 import { type BulkChange, bulkChangeFields } from '../../../lib/env/observe/bulk-change.ts';
 import { rangeOfKey } from '../../../lib/protocol/key-range.ts';
+import { requires } from '../../support/requires.ts';
 
 describe('the undo in the log of a bulk change', () => {
   const fieldsOf = (range: BulkChange['range'], keys: number): ReturnType<typeof bulkChangeFields> =>
@@ -30,6 +32,26 @@ describe('the undo in the log of a bulk change', () => {
       expect(fields['undo']).to.include(`undo ${selection} --to`);
       expect(JSON.stringify(fields)).not.to.include('secret');
     }
+  });
+
+  it('does not select the shorter prefix at which a shell would cut a NUL', () => {
+    expect(fieldsOf({ prefix: 'a/\0/' }, 2)['undo']).to.include('undo --prefix PREFIX --to');
+  });
+
+  it('does not cover all later writes if the end of the change is unknown', () => {
+    expect(bulkChangeFields({ range: { prefix: 'a/' }, positionBefore: '1.c04d-3' })['undo']).to.equal(
+      'shiplog undo --prefix a/ --to 1.c04d-3 --until END',
+    );
+  });
+
+  it('keeps a prefix as text, also if it is pasted with the escapes of the log', function () {
+    requires(this, 'linux');
+    const prefix = "a';echo b;'/";
+    const { undo } = fieldsOf({ prefix }, 2);
+    const run = (command: string): string =>
+      execFileSync('bash', ['-c', `shiplog() { printf '%s' "$# $3"; }; ${command}`], { encoding: 'utf8' });
+    expect(run(String(undo))).to.equal(`7 ${prefix}`);
+    expect(run(JSON.stringify(undo).slice(1, -1))).to.equal(String.raw`7 a\x27;echo b;\x27/`);
   });
 
   it('is missing if no key has changed', () => {
