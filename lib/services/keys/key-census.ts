@@ -1,11 +1,7 @@
+import { countPauseMs } from '../../base/count-pause.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
 import type { Engine } from '../../storage/engine.ts';
-
-/**
- * The pause after a count, as a multiple of its duration. Counts must be rare, because they scan all keys.
- */
-const PAUSE_FACTOR = 200;
 
 /** Counts the keys from time to time, for the metrics and the status. */
 export class KeyCensus {
@@ -39,6 +35,6 @@ export class KeyCensus {
         () => null,
       );
     this.#countedMs = beganMs;
-    this.#dueMs = beganMs + PAUSE_FACTOR * (this.#clock.monotonicMs() - beganMs);
+    this.#dueMs = beganMs + countPauseMs(this.#clock.monotonicMs() - beganMs, this.count);
   }
 }
