@@ -8,15 +8,17 @@ import type { HttpRequest } from '../client/request/channel.ts';
 import { Exchange, type ExchangeOptions } from '../client/request/exchange.ts';
 import { fetchChannel } from '../client/request/fetch-channel.ts';
 import { jsonLines } from '../client/request/json-lines.ts';
+import { ACCEPTS_STALE } from '../protocol/read-level.ts';
 import type { LimitedStatus, NodeStatus } from '../protocol/status-document.ts';
 import { ConsoleClient, NODE_URL } from './console-client.ts';
-import { type FolderPage, type PageRequest, readFolderPage } from './folders.ts';
+import { type FolderPage, type PageRequest, outermost, readFolderPage } from './folders.ts';
 import { NodeClock } from './node-clock.ts';
 import { byId, say } from './page.ts';
+import type { SignIn } from './sign-in.ts';
 
-/** Clusters under different paths of one proxy share the tab's storage, but must not get each other's token. */
-const STORED_AS = `token${NODE_URL.slice(location.origin.length)}`;
 const STATUS_TIMEOUT_MS = 3_000;
+/** A node that has a primary catches up within this time. */
+const CATCH_UP_WAIT = '1s';
 const LISTING_TIMEOUT_MS = 15_000;
 /** A node reports progress every second, but it may first wait for a slow archive. */
 const SILENCE_MS_MAX = 120_000;
@@ -32,30 +34,29 @@ interface FailedLine {
 export type ShownStatus = NodeStatus | LimitedStatus;
 
 export class Access {
-  /** A page has one token for all its life, so nothing that another token has read can stay in it. */
-  readonly #token = sessionStorage.getItem(STORED_AS) ?? undefined;
-  readonly db = new ConsoleClient(this.#token);
+  readonly #signIn: SignIn;
+  readonly #currentDb: ConsoleClient;
+  readonly #staleDb: ConsoleClient;
   readonly clock = new NodeClock();
   /** False if the last status says that the token may not write. The style sheet then hides the class `writes`. */
   mayWrite = true;
   /** True after the node has demanded a valid token. Polling pauses until the user enters one. */
   isRefused = false;
+  /** True if the node's data may be old, as of the last status. Reads then accept old data, so that none waits. */
+  isStale = false;
   /** True if the last status shows that there is no archive. Only a primary's whole status can show that. */
   lacksArchive = false;
   /** The prefixes that the token may read, according to the last status. The empty prefix covers all keys. */
   #prefixes: readonly string[] = [''];
 
-  constructor() {
-    const input = byId('input', 'token');
-    byId('button', 'change-token').hidden = this.#token === undefined;
-    byId('button', 'change-token').addEventListener('click', () => this.#askForToken());
-    byId('form', 'token-form').addEventListener('submit', () => {
-      // Keep only the last word: the user may paste a whole line of a token file, which ends with the
-      // token.
-      sessionStorage.setItem(STORED_AS, input.value.trim().split(/\s/).at(-1)!);
-      input.value = '';
-      location.reload();
-    });
+  constructor(signIn: SignIn) {
+    const { token } = (this.#signIn = signIn);
+    this.#currentDb = new ConsoleClient({ token });
+    this.#staleDb = new ConsoleClient({ token, allowStale: true });
+  }
+
+  get db(): ConsoleClient {
+    return this.isStale ? this.#staleDb : this.#currentDb;
   }
 
   /** Asks the node for its status. A failure is not retried, so the page can show it at once. */
@@ -66,6 +67,8 @@ export class Access {
     this.mayWrite = status.mayWrite !== false;
     byId('p', 'read-only').hidden = this.mayWrite;
     if (status.timeMs !== undefined) this.clock.set(status.timeMs);
+    this.#signIn.noteAccepted();
+    this.isStale = await this.#mayBeStale(status);
     return status;
   }
 
@@ -100,8 +103,13 @@ export class Access {
    */
   allowedPrefixes(wanted: string): readonly string[] {
     if (this.#prefixes.some((own) => wanted.startsWith(own))) return [wanted];
-    const within = [...new Set(this.#prefixes)].filter((own) => own.startsWith(wanted));
-    return within.filter((own) => !within.some((other) => other !== own && own.startsWith(other))).sort();
+    return outermost(this.#prefixes.filter((own) => own.startsWith(wanted)));
+  }
+
+  /** Works like `allowedPrefixes`, for a request. If the token may read none of the keys, the node's refusal says so. */
+  prefixesToAsk(wanted: readonly string[]): readonly string[] {
+    const allowed = outermost(wanted.flatMap((prefix) => this.allowedPrefixes(prefix)));
+    return allowed.length > 0 ? allowed : wanted;
   }
 
   async readFolder(request: PageRequest, signal: AbortSignal): Promise<FolderPage> {
@@ -125,24 +133,32 @@ export class Access {
     if (!isShiplogError(error, 'token-required')) return;
     say(note, 'This needs an access token.');
     this.isRefused = true;
-    this.#askForToken();
+    this.#signIn.ask({ isRefused: true });
+  }
+
+  /** A node that is not in step may still serve current reads, by asking the primary. Only a read tells. */
+  async #mayBeStale({ role, upstream, fence, doubt }: ShownStatus): Promise<boolean> {
+    if (fence !== null || (role === 'replica' && upstream?.connected !== true)) return true;
+    if (doubt === null) return false;
+    const query = { prefix: this.#prefixes[0], limit: 1, read: 'current', wait: CATCH_UP_WAIT };
+    // The panels report any other failure of a read.
+    return this.document(`/keys${calls.queryOf(query)}`, { totalMs: STATUS_TIMEOUT_MS }).then(
+      () => false,
+      (error: unknown) => isShiplogError(error, 'not-in-step'),
+    );
   }
 
   async #send(request: HttpRequest, options: ExchangeOptions): Promise<Exchange> {
     const exchange = new Exchange(fetchChannel(undefined), NODE_URL, {
       ...options,
-      token: this.#token,
+      token: this.#signIn.token,
     });
-    await exchange.sendExpectingOk(request);
+    await exchange.sendExpectingOk(
+      this.isStale && request.method === 'GET'
+        ? { ...request, headers: { ...request.headers, ...ACCEPTS_STALE } }
+        : request,
+    );
     return exchange;
-  }
-
-  #askForToken(): void {
-    const note = byId('p', 'token-note');
-    if (this.isRefused && this.#token !== undefined) say(note, 'The node does not know this token.', 'bad');
-    else say(note, 'It is kept in this tab only.');
-    byId('button', 'change-token').hidden = false;
-    byId('dialog', 'token-dialog').showModal();
   }
 }
 

@@ -23,14 +23,14 @@ export class ChangeList {
     this.#open = open;
   }
 
-  async toggle(prefix: string): Promise<void> {
+  async toggle(scope: Promise<readonly string[]>): Promise<void> {
     if (this.#watching !== undefined) return this.#watching.abort();
     const button = byId('button', 'watch');
     const { signal } = (this.#watching = new AbortController());
     button.textContent = 'Stop';
     this.#list.replaceChildren();
     try {
-      await this.#watch(prefix, signal);
+      await this.#watch(await scope, signal);
     } catch (error) {
       if (signal.aborted) say(this.#note, 'Stopped.');
       else this.#access.report(this.#note, error);
@@ -43,10 +43,8 @@ export class ChangeList {
    * Watches for changes until `stop` aborts. The watch pauses when this tab has to close its stream, and
    * later resumes from the last position that it saw.
    */
-  async #watch(wanted: string, stop: AbortSignal): Promise<never> {
-    const allowed = this.#access.allowedPrefixes(wanted);
-    // If the token may read none of these keys, the node's refusal tells the user which keys it may read.
-    const prefix = allowed.length === 0 ? [wanted] : allowed;
+  async #watch(wanted: readonly string[], stop: AbortSignal): Promise<never> {
+    const prefix = this.#access.prefixesToAsk(wanted);
     const subject = prefix[0] === '' ? 'all keys' : prefix.map(visible).join(', ');
     let after: string | undefined;
     let hasGap = false;

@@ -5,7 +5,8 @@ import { groupTable } from './group-table.ts';
 import { LOOKS, cellsOf, nameOf } from './member-cells.ts';
 import { type MemberChange, type MemberRow, changeMember } from './member-change.ts';
 import { MemberDialog } from './member-dialog.ts';
-import { ask, byId, element, say, visible } from './page.ts';
+import { byId, element, rememberFocus, say, visible } from './page.ts';
+import { ask } from './question.ts';
 
 /** Where a page of the table begins. */
 interface Start {
@@ -112,6 +113,7 @@ export class CollectionView {
   async #turnTo(starts: readonly Start[], { keepsScroll = false } = {}): Promise<void> {
     this.#reading.abort();
     const { signal } = (this.#reading = new AbortController());
+    const restoreFocus = rememberFocus();
     this.#previous.disabled = this.#next.disabled = true;
     try {
       await this.#read(starts, signal);
@@ -123,6 +125,7 @@ export class CollectionView {
     this.#previous.disabled = this.#starts.length === 1;
     this.#next.disabled = this.#nextStart === undefined;
     this.#previous.hidden = this.#next.hidden = this.#previous.disabled && this.#next.disabled;
+    restoreFocus(this.#previous, this.#next, this.#search);
   }
 
   /** A node searches only a part of a large collection for each request, so a search may take several. */
@@ -181,10 +184,15 @@ export class CollectionView {
       ...columns.map((name) => element('th', {}, name)),
       element('th', {}, element('span', {}, 'Actions')),
     ];
+    const buttons = (): HTMLElement[] => [...this.#table.querySelectorAll('button')];
+    const focusedIndex = buttons().indexOf(document.activeElement as HTMLElement);
+    const restoreFocus = rememberFocus();
     this.#table.replaceChildren(
       element('thead', {}, element('tr', {}, ...headings)),
       element('tbody', {}, ...rows.map((row) => this.#elementOf(row))),
     );
+    // The button in the same place takes the focus over, or else the last one.
+    restoreFocus(buttons()[focusedIndex], buttons().at(-1), this.#search);
   }
 
   #elementOf(row: MemberRow): HTMLElement {

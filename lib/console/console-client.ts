@@ -1,7 +1,7 @@
 import { collectionCall } from '../redis/client/collection-call.ts';
 import { redisCall } from '../redis/client/redis-call.ts';
 import { Client } from '../client/client.ts';
-import { Nodes } from '../client/nodes.ts';
+import { Nodes, type NodesOptions } from '../client/nodes.ts';
 import type { CollectionPage, CollectionRequest } from '../redis/protocol/collection-document.ts';
 import type { RedisRequest, RedisResponse } from '../redis/protocol/redis-document.ts';
 
@@ -10,8 +10,8 @@ export const NODE_URL = new URL('../..', import.meta.url).href.slice(0, -1);
 
 /** A client of the node that served this page. It adds the inner routes for collections to the public calls. */
 export class ConsoleClient extends Client {
-  constructor(token: string | undefined) {
-    super(new Nodes([NODE_URL], { token }));
+  constructor(options: Pick<NodesOptions, 'token' | 'allowStale'>) {
+    super(new Nodes([NODE_URL], options));
   }
 
   /** Returns undefined if the key holds no collection. */

@@ -29,7 +29,7 @@ export async function measureFolder(scan: Scan, prefix: string): Promise<FolderS
   return { total, folders: largest(folders, FOLDERS_MAX), largestKeys };
 }
 
-/** Measures the prefixes of a limited token, which stand in as its folders. */
+/** Measures the prefixes of a search or a limited token, which stand in as its folders. */
 export async function measurePrefixes(scan: Scan, prefixes: readonly string[]): Promise<FolderSizes> {
   const scans: UsageDocument[] = [];
   // A node runs only a few scans at a time.

@@ -75,3 +75,9 @@ export function subfolderOf(key: string, prefix: string): string | undefined {
   const index = key.slice(prefix.length).search(/[/:]/);
   return index === -1 ? undefined : key.slice(0, prefix.length + index + 1);
 }
+
+/** Sorts prefixes, and drops each one that another covers. */
+export function outermost(prefixes: readonly string[]): readonly string[] {
+  const all = [...new Set(prefixes)];
+  return all.filter((prefix) => !all.some((other) => other !== prefix && prefix.startsWith(other))).sort();
+}

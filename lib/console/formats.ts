@@ -1,4 +1,5 @@
 /** Formats numbers and times for the page, and reads such times back. */
+import { parseDuration } from '../base/duration.ts';
 
 export function amount(count: number, noun: string): string {
   return `${digits(count)} ${noun}${count === 1 ? '' : 's'}`;
@@ -39,4 +40,14 @@ export function withLocalTimes(message: string): string {
       return time === undefined ? all : localTime(time) + (fraction === '.000' ? '' : fraction);
     },
   );
+}
+
+/**
+ * Converts a duration as the page shows it, such as `1h 57m`, to one with a single unit. Any other text stays as it is,
+ * and the node judges it.
+ */
+export function durationOf(text: string): string {
+  const parts = text.split(/(?<=[a-z]) *(?=\d)/).map(parseDuration);
+  if (parts.length === 1 || !parts.every((ms) => typeof ms === 'number')) return text;
+  return `${Math.round(parts.reduce((sum, ms) => sum + ms))}ms`;
 }

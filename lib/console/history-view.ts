@@ -8,8 +8,9 @@ import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';
 import { KeyPast, type PastWrite } from './key-past.ts';
 import type { NodeClock } from './node-clock.ts';
-import { ask, byId, code, download, element, say, visible } from './page.ts';
-import { whileSameValue } from './same-value.ts';
+import { byId, code, download, element, rememberFocus, say, visible } from './page.ts';
+import { ask } from './question.ts';
+import { KeyGone, whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, sizeOf } from './stored-value.ts';
 import { TaskDialog } from './task-dialog.ts';
 
@@ -59,6 +60,7 @@ export class HistoryView {
   async #readPage(): Promise<void> {
     const past = this.#past!;
     const older = byId('button', 'older');
+    const restoreFocus = rememberFocus();
     older.hidden = true;
     await this.#dialog.run(async (signal) => {
       for await (const write of past.readPage(signal)) {
@@ -70,7 +72,9 @@ export class HistoryView {
       }
       say(this.#dialog.note, past.isComplete ? this.#reachOf(past) : '');
     }, 'Searching the log …');
-    if (past === this.#past) older.hidden = past.isComplete || past.writes.length === 0;
+    if (past !== this.#past) return;
+    older.hidden = past.isComplete || past.writes.length === 0;
+    restoreFocus(this.#list.lastElementChild?.querySelector('button'));
   }
 
   #reachOf({ writes, since }: KeyPast): string {
@@ -159,7 +163,8 @@ export class HistoryView {
       this.#onWritten(key);
     } catch (error) {
       this.open(key);
-      if (!(error instanceof PreconditionFailed)) return this.#access.report(note, error);
+      const hasChanged = error instanceof PreconditionFailed || error instanceof KeyGone;
+      if (!hasChanged) return this.#access.report(note, error);
       say(
         note,
         'Nothing was written: the key has changed meanwhile. Look at its latest write, then choose again.',

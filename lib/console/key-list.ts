@@ -3,7 +3,7 @@ import type { Access } from './access.ts';
 import { type FolderPage, PAGE_ENTRIES, folderOf, parentOf } from './folders.ts';
 import { type ListEntry, createRow, paintRow } from './key-row.ts';
 import { type Finding, NOTHING_FOUND, type SearchResult, readingsOf, searchKeys } from './key-search.ts';
-import { byId, placeRows, say } from './page.ts';
+import { byId, placeRows, rememberFocus, say } from './page.ts';
 import type { RedisSites } from './redis-sites.ts';
 
 export interface KeyListListener {
@@ -49,6 +49,7 @@ export class KeyList {
   #position: string | undefined;
   /** The listing that is under way. */
   #asking: AbortController | undefined;
+  #listed: Promise<void> = Promise.resolve();
 
   constructor(access: Access, sites: RedisSites, listener: KeyListListener) {
     this.#access = access;
@@ -63,22 +64,22 @@ export class KeyList {
       listener.onPrefix('clicked');
     });
     byId('button', 'next').addEventListener('click', () => {
-      void this.#enter(this.prefix, [...new Set([...this.#pageEnds, this.#page.next!])]);
+      void this.#turnTo([...new Set([...this.#pageEnds, this.#page.next!])]);
     });
     byId('button', 'previous').addEventListener('click', () => {
-      void this.#enter(this.prefix, this.#pageEnds.slice(0, -1));
+      void this.#turnTo(this.#pageEnds.slice(0, -1));
     });
     this.#list.addEventListener('keydown', (event) => this.#move(event));
   }
 
-  /** The prefix for Sizes and Watch. If all keys of the search are in one other place, it is that place. */
-  get scope(): string {
-    const { findings, isWider } = this.#found;
-    if (countOf(this.#page) > 0 || isWider) return this.prefix;
-    if (findings.length === 1) return findings[0]!.prefix;
+  /** Returns the prefixes of all that the list shows for the search, for Sizes and Watch. */
+  async scope(): Promise<readonly string[]> {
+    while (this.#asking !== undefined) await this.#listed;
+    const found = this.#found.findings.map(({ prefix }) => prefix);
+    if (countOf(this.#page) > 0) return [this.prefix, ...found];
+    if (found.length > 0) return found;
     // `session:*` means the keys under `session:`, also while there is none.
-    const readings = findings.length === 0 ? readingsOf(this.prefix, []) : [];
-    return readings.findLast((each) => !each.isWider)?.text ?? this.prefix;
+    return [readingsOf(this.prefix, []).findLast((each) => !each.isWider)?.text ?? this.prefix];
   }
 
   async goTo(
@@ -107,7 +108,11 @@ export class KeyList {
     this.#paint();
   }
 
-  async refresh(): Promise<void> {
+  refresh(): Promise<void> {
+    return (this.#listed = this.#load());
+  }
+
+  async #load(): Promise<void> {
     const note = byId('p', 'keys-note');
     this.#asking?.abort();
     const { signal } = (this.#asking = new AbortController());
@@ -163,8 +168,11 @@ export class KeyList {
     this.#paint();
     if (hadFocus && !this.#list.contains(document.activeElement)) this.#focus();
     byId('div', 'key-columns').hidden = !entries.some(({ kind }) => kind === 'key');
-    byId('button', 'next').hidden = page.next === undefined;
-    byId('button', 'previous').hidden = this.#pageEnds.length === 0;
+    const restoreFocus = rememberFocus();
+    const [next, previous] = [byId('button', 'next'), byId('button', 'previous')];
+    next.hidden = page.next === undefined;
+    previous.hidden = this.#pageEnds.length === 0;
+    restoreFocus(previous, next, this.#input);
   }
 
   #summary(): string {
@@ -204,9 +212,13 @@ export class KeyList {
     }
   }
 
-  /** Opens a folder or a page of keys, and focuses its first entry. */
-  async #enter(prefix: string, pageEnds: readonly string[] = []): Promise<void> {
-    await this.goTo(prefix, { pageEnds });
+  #turnTo(pageEnds: readonly string[]): Promise<void> {
+    return this.goTo(this.prefix, { pageEnds, isTyped: this.isTyped });
+  }
+
+  /** Opens a folder, and focuses its first entry. */
+  async #enter(prefix: string): Promise<void> {
+    await this.goTo(prefix);
     this.#focus();
   }
 

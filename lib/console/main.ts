@@ -2,7 +2,7 @@
  * The entry point of the web console, which runs in a browser. The console sends every request through the
  * client library.
  */
-import { Access } from './access.ts';
+import { Access, type ShownStatus } from './access.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import { ChangeList } from './change-list.ts';
 import { ClusterView } from './cluster-view.ts';
@@ -10,9 +10,12 @@ import { GatewaysView } from './gateways-view.ts';
 import { HistoryView } from './history-view.ts';
 import { KeyList } from './key-list.ts';
 import { byId } from './page.ts';
+import { ignoreRepeatedClicks } from './question.ts';
 import { QueuesView } from './queues-view.ts';
 import { RedisSites } from './redis-sites.ts';
+import { SignIn } from './sign-in.ts';
 import { SizesView } from './sizes-view.ts';
+import { StaleNotices } from './stale-notices.ts';
 import { TrafficView } from './traffic-view.ts';
 import { UndoView } from './undo-view.ts';
 import { UsageView } from './usage-view.ts';
@@ -20,7 +23,9 @@ import { ValueEditor } from './value-editor.ts';
 
 const STATUS_INTERVAL_MS = 2_000;
 
-const access = new Access();
+const signIn = new SignIn();
+const access = new Access(signIn);
+const notices = new StaleNotices();
 const sites = new RedisSites();
 const cluster = new ClusterView(access);
 const usage = new UsageView(access);
@@ -49,10 +54,14 @@ const traffic = new TrafficView(access);
 
 byId('button', 'show-history').addEventListener('click', () => keyHistory.open(editor.key!));
 byId('button', 'show-undo').addEventListener('click', () => void undo.open(keys.prefix, keys.isTyped));
-byId('button', 'show-sizes').addEventListener('click', () => void sizes.open(keys.scope));
+byId('button', 'show-sizes').addEventListener(
+  'click',
+  () => void keys.scope().then((scope) => sizes.open(scope)),
+);
 byId('button', 'show-traffic').addEventListener('click', () => void traffic.open());
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
-byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.scope));
+byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.scope()));
+ignoreRepeatedClicks();
 // The event `hashchange` comes later than this one, and a key that loads in between would overwrite the address.
 addEventListener('popstate', followAddress);
 setInterval(() => {
@@ -65,7 +74,7 @@ void start();
  * token may read, and which hold Redis keys.
  */
 async function start(): Promise<void> {
-  const status = await cluster.refresh();
+  const status = await refreshStatus();
   if (status !== undefined) await gateways.refresh();
   if (access.isRefused) return;
   if (status !== undefined) usage.show(status);
@@ -74,14 +83,23 @@ async function start(): Promise<void> {
 }
 
 async function poll(): Promise<void> {
-  const status = await cluster.refresh();
+  const wasStale = access.isStale;
+  const status = await refreshStatus();
   editor.showDeadline();
   usage.showAge();
   traffic.follow();
   if (status === undefined) return;
   usage.show(status);
+  if (access.isStale !== wasStale) showWrites();
   keys.follow(status.positions.visible);
   if (keys.mayRead) await Promise.all([gateways.refresh(), queues.refresh()]);
+}
+
+async function refreshStatus(): Promise<ShownStatus | undefined> {
+  const status = await cluster.refresh();
+  if (status !== undefined) notices.show(access.isStale ? 'stale' : 'current');
+  else if (!access.isRefused) notices.show('silent');
+  return status;
 }
 
 function showWrites(success?: string): void {
@@ -90,6 +108,7 @@ function showWrites(success?: string): void {
 }
 
 function followAddress(): void {
+  signIn.claimAddress();
   const { prefix, key } = parseAddress(location.hash);
   void keys.goTo(prefix);
   void editor.goTo(key);
@@ -97,5 +116,7 @@ function followAddress(): void {
 
 function writeAddress(method: 'pushState' | 'replaceState'): void {
   const fragment = formatAddress({ prefix: keys.prefix, key: editor.key });
-  if (fragment !== formatAddress(parseAddress(location.hash))) history[method](null, '', fragment);
+  if (fragment === formatAddress(parseAddress(location.hash))) return;
+  history[method](null, '', fragment);
+  signIn.claimAddress();
 }

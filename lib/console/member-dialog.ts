@@ -7,7 +7,8 @@ import type { Access } from './access.ts';
 import { JSON_TOKEN, isJsonDocument } from './json-text.ts';
 import { LOOKS, pairsOf } from './member-cells.ts';
 import type { MemberChange, MemberRow } from './member-change.ts';
-import { ask, download, element, say, visible } from './page.ts';
+import { download, element, say, visible } from './page.ts';
+import { ask } from './question.ts';
 import { SHOWN_LENGTH_MAX, type StoredValue } from './stored-value.ts';
 import { ValueField } from './value-field.ts';
 

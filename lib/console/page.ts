@@ -119,20 +119,20 @@ export function download(key: string, value: StoredValue): void {
 }
 
 /**
- * Asks the user to confirm an action. `verb` is the label of the confirming button. The browser's Back button can
- * raise a second question, which replaces the first. The first then counts as declined.
+ * Call this before a change that may remove, hide or disable the focused element, and call the result after it. If the
+ * focus is lost by then, it goes back to that element, or else to the first usable one of `substitutes`.
  */
-export function ask(question: string, verb: string): Promise<boolean> {
-  const dialog = byId('dialog', 'question');
-  const text = new Text(question);
-  const isAgreed = (): boolean => text.isConnected && dialog.returnValue === 'yes';
-  byId('h2', 'question-text').replaceChildren(text);
-  byId('button', 'agree').textContent = verb;
-  dialog.returnValue = '';
-  dialog.showModal();
-  return new Promise((resolve) =>
-    dialog.addEventListener('close', () => resolve(isAgreed()), { once: true }),
-  );
+export function rememberFocus(): (...substitutes: readonly (HTMLElement | null | undefined)[]) => void {
+  const focused = document.activeElement as HTMLElement;
+  const wasUsable = isUsable(focused);
+  return (...substitutes) => {
+    if (!wasUsable || isUsable(document.activeElement)) return;
+    [focused, ...substitutes].find(isUsable)?.focus({ preventScroll: true });
+  };
+}
+
+function isUsable(control: Element | null | undefined): boolean {
+  return control != null && control.matches('body :not(:disabled)') && control.checkVisibility();
 }
 
 /**

@@ -8,6 +8,9 @@ import type { StoredValue } from './stored-value.ts';
 
 export type StoredEntry = Entry<StoredValue>;
 
+/** The key was deleted, or has expired, since the user has seen it. */
+export class KeyGone extends Error {}
+
 const ATTEMPTS_MAX = 10;
 
 export async function readEntry(db: Client, key: string): Promise<StoredEntry | undefined> {
@@ -17,7 +20,7 @@ export async function readEntry(db: Client, key: string): Promise<StoredEntry | 
 
 /**
  * Calls `write`, which has to be conditional on the position of the entry that it gets.
- * @throws PreconditionFailed if the key has another value, or is gone.
+ * @throws PreconditionFailed if the key has another value; KeyGone if it has none.
  */
 export async function whileSameValue<Result>(
   db: Client,
@@ -30,7 +33,8 @@ export async function whileSameValue<Result>(
     } catch (error) {
       if (!(error instanceof PreconditionFailed) || attemptCount === ATTEMPTS_MAX) throw error;
       const present = await readEntry(db, seen.key);
-      if (present === undefined || !isSame(present.value, seen.value)) throw error;
+      if (present === undefined) throw new KeyGone();
+      if (!isSame(present.value, seen.value)) throw error;
       entry = present;
     }
   }

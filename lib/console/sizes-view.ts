@@ -17,21 +17,20 @@ export class SizesView {
   constructor(access: Access) {
     this.#access = access;
     this.#dialog = new TaskDialog(access, 'sizes');
-    byId('button', 'sizes-up').addEventListener('click', () => void this.open(parentOf(this.#prefix)));
+    byId('button', 'sizes-up').addEventListener('click', () => void this.open([parentOf(this.#prefix)]));
   }
 
-  open(wanted: string): Promise<void> {
-    this.#prefix = wanted;
-    byId('button', 'sizes-up').hidden = wanted === '';
+  open(wanted: readonly string[]): Promise<void> {
+    const prefix = (this.#prefix = wanted[0]!);
+    byId('button', 'sizes-up').hidden = prefix === '' || wanted.length > 1;
     for (const id of ['folder-sizes', 'key-sizes']) fillTable(id, []);
-    this.#dialog.open(`Sizes of ${keysUnder(wanted)}`);
+    this.#dialog.open(`Sizes of ${keysUnder(wanted.join(', '))}`);
     return this.#dialog.run(async (signal) => {
-      const scan: Scan = (prefix, delimiter) =>
-        this.#access.document(`/usage${queryOf({ prefix, delimiter, limit: 1_000 })}`, { signal });
-      const allowed = this.#access.allowedPrefixes(wanted);
-      // If the token may read none of these keys, the node's refusal says so.
-      const isPartial = allowed.length > 0 && allowed[0] !== wanted;
-      this.#show(await (isPartial ? measurePrefixes(scan, allowed) : measureFolder(scan, wanted)));
+      const scan: Scan = (scanned, delimiter) =>
+        this.#access.document(`/usage${queryOf({ prefix: scanned, delimiter, limit: 1_000 })}`, { signal });
+      const asked = this.#access.prefixesToAsk(wanted);
+      const isOneFolder = asked.length === 1 && asked[0] === prefix;
+      this.#show(await (isOneFolder ? measureFolder(scan, prefix) : measurePrefixes(scan, asked)));
     }, 'The node is reading these keys …');
   }
 
@@ -45,7 +44,7 @@ export class SizesView {
     ];
     const rows = folders.map(({ prefix, ...usage }) =>
       rowOf(
-        link(prefix, { prefix }, () => void this.open(prefix)),
+        link(prefix, { prefix }, () => void this.open([prefix])),
         usage,
       ),
     );

@@ -1,9 +1,8 @@
+import { countPauseMs } from '../base/count-pause.ts';
 import { readableBytes, readableDuration } from '../base/readable-units.ts';
 import type { Access, ShownStatus } from './access.ts';
 import { byId, say } from './page.ts';
 
-/** The pause after a count, as a multiple of how long the count took. The node counts keys one by one. */
-const PAUSE_FACTOR = 200;
 /** An older count shows its age. */
 const FRESH_MS_MAX = 5_000;
 
@@ -32,7 +31,8 @@ export class UsageView {
   /** The count also ages while the node does not answer. */
   showAge(): void {
     const ageMs = Date.now() - this.#rightMs;
-    say(byId('span', 'key-age'), ageMs > FRESH_MS_MAX ? ` (${readableDuration(ageMs)} ago)` : '');
+    const age = ageMs > FRESH_MS_MAX ? ` (${readableDuration(ageMs)} ago)` : '';
+    say(byId('span', 'key-age'), this.#access.isStale ? ' (may be old)' : age);
   }
 
   async #countOwnKeys(position: string): Promise<void> {
@@ -50,8 +50,8 @@ export class UsageView {
       (counts) => counts.reduce((sum, count) => sum + count),
       () => null,
     );
-    this.#countedPosition = position;
-    this.#countDueMs = beganMs + PAUSE_FACTOR * (Date.now() - beganMs);
+    this.#countedPosition = total === null ? undefined : position;
+    this.#countDueMs = beganMs + countPauseMs(Date.now() - beganMs, total);
     this.#showKeyCount(total, beganMs, ' for this token');
   }
 

@@ -9,10 +9,11 @@ import { isPageKey, splitPageKey } from '../protocol/pages.ts';
 import type { Access } from './access.ts';
 import { type PageCopy, copyPages } from './collection-pages.ts';
 import { CollectionView } from './collection-view.ts';
-import { amount, localTime } from './formats.ts';
+import { amount, durationOf, localTime } from './formats.ts';
 import type { NodeClock } from './node-clock.ts';
-import { ask, byId, download, say, visible } from './page.ts';
-import { type StoredEntry, readEntry, whileSameValue } from './same-value.ts';
+import { byId, download, rememberFocus, say, visible } from './page.ts';
+import { ask } from './question.ts';
+import { KeyGone, type StoredEntry, readEntry, whileSameValue } from './same-value.ts';
 import { type StoredValue, hasPages, isMarked, sizeOf } from './stored-value.ts';
 import { ValueField } from './value-field.ts';
 
@@ -24,6 +25,7 @@ interface DeletedEntry extends StoredEntry {
 type Display = { readonly kind: 'field' | 'table' } | { readonly kind: 'locked'; readonly reason: string };
 
 const FIELD: Display = { kind: 'field' };
+const GONE = 'the key is gone. It was deleted, or has expired.';
 const TYPED_COLLECTION =
   'This text begins like a stored Redis collection, and a gateway fails on any slip in it.';
 
@@ -93,7 +95,9 @@ export class ValueEditor {
   refresh(success?: string): Promise<void> {
     return this.#inTurn(async () => {
       if (this.key === undefined) return;
-      if (!this.#isChanged) await this.#load(this.key);
+      const restoreFocus = rememberFocus();
+      if (!this.#isChanged) await this.#load(this.key, { takesFocus: false });
+      restoreFocus(this.#ttl);
       if (success === undefined) return;
       const remark = this.#isChanged
         ? 'The field still has your edits: reload to see it.'
@@ -146,6 +150,9 @@ export class ValueEditor {
   }
 
   #report(error: unknown): void {
+    if (error instanceof KeyGone) {
+      return say(this.#note, `Nothing was written: ${GONE} Copy your text, then reload.`, 'bad');
+    }
     if (!(error instanceof PreconditionFailed)) return this.#access.report(this.#note, error);
     const reason =
       this.#entry === undefined
@@ -167,11 +174,15 @@ export class ValueEditor {
     return key;
   }
 
+  get #typedTtl(): string {
+    return durationOf(this.#ttl.value.trim());
+  }
+
   async #mayLeave(): Promise<boolean> {
     return !this.#isChanged || ask('Discard your changes?', 'Discard');
   }
 
-  async #load(key: string): Promise<void> {
+  async #load(key: string, { takesFocus = true } = {}): Promise<void> {
     if (!(await this.#mayLeave())) return;
     this.key = key;
     // Hide the form while loading, because anything typed meanwhile would be overwritten.
@@ -181,6 +192,7 @@ export class ValueEditor {
       const advice = this.#access.mayWrite ? 'Save to make it, or look' : 'Look';
       say(this.#note, `This key does not exist. ${advice} into its history.`);
     }
+    if (!takesFocus) return;
     // On a phone, the editor lies below the keys. A field scrolls into view when it gets the focus.
     if (this.#display.kind === 'table') byId('section', 'editor-panel').scrollIntoView({ block: 'nearest' });
     else this.#field.focus();
@@ -235,14 +247,14 @@ export class ValueEditor {
       this.#field.isChanged && isMarked(this.#field.value) ? TYPED_COLLECTION : this.#field.warning;
     if (warning !== undefined && !(await ask(`${warning} Save it anyway?`, 'Save anyway'))) return;
     // Freeze the form until the response arrives, because the saved entry then replaces its content.
-    const focused = document.activeElement as HTMLElement | null;
+    const restoreFocus = rememberFocus();
     this.#form.inert = true;
     say(this.#note, 'Saving …');
     try {
       await this.#write(this.#typedKey, this.#field.value);
     } finally {
       this.#form.inert = false;
-      focused?.focus();
+      restoreFocus();
     }
     say(this.#note, 'Saved.', 'good');
   }
@@ -250,7 +262,7 @@ export class ValueEditor {
   async #saveDeadline(): Promise<void> {
     const { db } = this.#access;
     const { key } = this.#entry!;
-    const ttl = this.#ttl.value.trim();
+    const ttl = this.#typedTtl;
     if (ttl === '') return;
     await whileSameValue(db, this.#entry!, ({ position }) => db.touch(key, ttl, { ifPosition: position }));
     this.#ttl.value = '';
@@ -260,7 +272,7 @@ export class ValueEditor {
 
   async #write(key: string, value: StoredValue): Promise<void> {
     const { db } = this.#access;
-    const ttl = this.#ttl.value.trim() || 'keep';
+    const ttl = this.#typedTtl || 'keep';
     let old: StoredEntry | undefined;
     const replace = (entry?: StoredEntry): Promise<{ readonly position: string | null }> => {
       old = entry;
@@ -321,6 +333,7 @@ export class ValueEditor {
       });
       this.#showDeleted('Deleted.', pages && { ...deleted, pages });
     } catch (error) {
+      if (error instanceof KeyGone) return this.#showGone();
       if (!(error instanceof PreconditionFailed)) throw error;
       await this.#deleteChanged(entry.key);
     }
@@ -332,8 +345,13 @@ export class ValueEditor {
     if (!(await ask(question, 'Delete anyway'))) {
       return say(this.#note, 'Nothing was deleted. Reload the key to see how it has changed.', 'bad');
     }
-    await this.#access.db.del(key);
+    if (!(await this.#access.db.del(key))) return this.#showGone();
     this.#showDeleted('Deleted. Its history has the last value.', undefined);
+  }
+
+  #showGone(): void {
+    say(this.#note, `Nothing was deleted: ${GONE}`, 'bad');
+    this.#listener.onWritten();
   }
 
   #showDeleted(note: string, deleted: DeletedEntry | undefined): void {
@@ -377,6 +395,7 @@ export class ValueEditor {
   }
 
   #show(key: string, entry: StoredEntry | undefined, display = FIELD): void {
+    const restoreFocus = rememberFocus();
     this.#entry = entry;
     this.#display = display;
     this.#shownKey = key;
@@ -396,6 +415,7 @@ export class ValueEditor {
     this.showDeadline();
     this.#offerSave();
     this.#showValue(entry?.value ?? '', display);
+    restoreFocus(this.#ttl);
   }
 
   #showValue(value: StoredValue, display: Display): void {

@@ -220,6 +220,97 @@ describe('a Redis collection in the console', () => {
     expect(await redis.lrange('moving', 0, -1)).to.deep.equal(['again']);
   });
 
+  /** Each queue begins with three jobs. New ones appear before them in the table. */
+  const QUEUES = {
+    list: {
+      job: 'item 1',
+      push: (key: string, id: number) => redis.lpush(key, `job ${id};`),
+      read: (key: string) => redis.lrange(key, 0, -1),
+    },
+    'sorted set': {
+      job: 'member job 2;',
+      push: (key: string, id: number) => redis.zadd(key, -id, `job ${id};`),
+      read: (key: string) => redis.zrange(key, '0', '-1'),
+    },
+    stream: {
+      job: 'entry 0-2',
+      push: (key: string, id: number) => redis.xadd(key, `0-${id}`, 'job', `job ${id};`),
+      read: (key: string) => redis.xrange(key, '-', '+'),
+    },
+  };
+
+  for (const [type, { job, push, read }] of Object.entries(QUEUES)) {
+    it(`removes a job from a ${type} that grows by a page before each write`, async () => {
+      const key = `growing ${type}`;
+      let pushedCount = 0;
+      const grow = (length: number): Promise<unknown> =>
+        Promise.all(Array.from({ length }, () => push(key, (pushedCount += 1))));
+      await grow(3);
+      await open(key);
+      await page.route('**/redis*', (route) => grow(60).then(() => route.continue()));
+      await remove(job);
+      await page.unroute('**/redis*');
+      const left = await read(key);
+      expect(left).to.have.length(pushedCount - 1);
+      expect(String(left)).not.to.include('job 2;');
+    });
+  }
+
+  it('removes a job from deep within a long queue that has grown', async () => {
+    for (let start = 0; start < 40_000; start += 20_000) {
+      await redis.rpush(
+        'long',
+        ...Array.from({ length: 20_000 }, (_, index) => `${start + index}`.padEnd(100, 'x')),
+      );
+    }
+    await open('long');
+    await redis.lpush('long', ...names(5_000));
+    await remove('item 0');
+    expect(await redis.lindex('long', 5_000)).to.match(/^1x/);
+  });
+
+  it('removes no job that a worker has taken or rescheduled', async () => {
+    await redis.rpush('taken', 'a', 'b');
+    await redis.zadd('delayed', 1, 'a', 2, 'b');
+    for (const [key, name, interfere, reason] of [
+      ['taken', 'item 0', () => redis.lpop('taken'), 'has removed this member already'],
+      ['delayed', 'member a', () => redis.zadd('delayed', 3, 'a'), 'has changed or moved this member'],
+      ['delayed', 'member b', () => redis.zrem('delayed', 'b'), 'has removed this member already'],
+    ] as const) {
+      await open(key);
+      await button(`Remove ${name}`).click();
+      await interfere();
+      await button('Remove').click();
+      await sees(reason);
+    }
+    expect([await redis.llen('taken'), await redis.zcard('delayed')]).to.deep.equal([1, 1]);
+  });
+
+  it('keeps the focus in place after an edit, a removal, Next and a new TTL', async () => {
+    const focusedName = (): Promise<string | null> => page.locator(':focus').getAttribute('aria-label');
+    await redis.rpush('focus', ...names(103));
+    await open('focus');
+    await change('item 3', { Item: 'edited' });
+    expect(await focusedName()).to.equal('Open item 3');
+    await remove('item 5');
+    expect(await focusedName()).to.equal('Remove item 5');
+    await button('Next members').press('Enter');
+    await sees('Rows 51 to 100');
+    expect(await focusedName()).to.equal('Next members');
+    await page.keyboard.press('Enter');
+    await sees('Rows 101 to 102');
+    expect(await focusedName()).to.equal('Previous members');
+    await field('Expires in').fill('1h 30m');
+    await button('Save').press('Enter');
+    await says('Saved.');
+    await page.locator('#ttl:focus').waitFor();
+    await redis.del('focus');
+    await field('Expires in').fill('2h');
+    await button('Save').click();
+    await says('the key is gone');
+    await field('Expires in').fill('');
+  });
+
   it('says that a queue is gone if a worker empties it while it loads', async () => {
     await redis.rpush('brief', 'job');
     await page.route(
@@ -357,6 +448,7 @@ describe('a Redis collection in the console', () => {
     await button('History').click();
     await page.locator('#writes-list button').nth(1).click();
     await sees('a large collection of 501 members');
+    await sees(/run shiplog undo --key site\/cache\/3\/jobs --to \d/);
     expect(await button(/Put this back|Download this/).count()).to.equal(0);
     await page.locator('#writes-list button').nth(2).click();
     await button('Put this back').click();

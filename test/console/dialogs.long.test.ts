@@ -379,9 +379,9 @@ describe("the console's dialogs", () => {
     await sees('Watching bank/');
     await click('Change token');
     await enterToken(TOKENS.shop);
-    await page.locator('#editor-note.bad', { hasText: 'shop/' }).waitFor();
+    await sees('limited to these prefixes');
     expect([await field('Text').inputValue(), await button('Watch').count()]).to.deep.equal(['', 1]);
-    expect(await page.content()).not.to.match(/newer|Watching/);
+    expect(await page.content()).not.to.match(/bank|newer|Watching/);
   });
 
   it('follow a new address at once, before a key that is loading can overwrite it', async () => {

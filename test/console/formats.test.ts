@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { momentOf, withLocalTimes } from '../../lib/console/formats.ts';
+import { durationOf, momentOf, withLocalTimes } from '../../lib/console/formats.ts';
 
 describe('a moment that is typed into the console', () => {
   const now = new Date(2027, 0, 5, 12);
@@ -21,5 +21,20 @@ describe('a moment that is typed into the console', () => {
   it('stays as it is if it has another form, or does not exist', () => {
     const texts = ['5min ago', '1.c04d-42', '2027-02-30 09:30', '25:00'];
     expect(texts.map((text) => momentOf(text, now))).to.deep.equal(texts);
+  });
+});
+
+describe('a duration that is typed into the console', () => {
+  it('may have several units', () => {
+    expect(['1h 57m', '6d23h', '1min 1.5s'].map(durationOf)).to.deep.equal([
+      '7020000ms',
+      '601200000ms',
+      '61500ms',
+    ]);
+  });
+
+  it('is otherwise left to the node', () => {
+    const texts = ['', 'never', '2.5h', '1h 57', '1h 2x'];
+    expect(texts.map(durationOf)).to.deep.equal(texts);
   });
 });

@@ -138,6 +138,29 @@ describe("the console's overview of Redis data", () => {
     await sees('as in redis/0/user:7');
   });
 
+  it('measures and watches all databases in which a search finds keys', async () => {
+    await visit(OPS, '#');
+    await sees('Redis keys');
+    await field('Keys that begin with').fill('user:7*');
+    await button('Sizes').click();
+    await sees('in 3 keys');
+    expect(await page.locator('#folder-sizes a').allTextContents()).to.have.members([
+      'redis/0/user:7',
+      'redis/3/user:7',
+      'blog/0/user:7',
+    ]);
+    await button('Close').click();
+    await button('Watch').click();
+    await sees('Watching blog/0/user:7, redis/0/user:7, redis/3/user:7');
+    await shop.pipeline([
+      ['hset', 'user:7', 'plan', 'max'],
+      ['select', '3'],
+      ['set', 'user:7', 'other'],
+      ['select', '0'],
+    ]);
+    for (const change of [/setredis\/0\/user:7/, /setredis\/3\/user:7/]) await sees(change);
+  });
+
   it('puts a stuck queue first, and shows the gateways with their hits', async () => {
     using blog = new Wire(gateways[1]!.port);
     await blog.call('mget', 'user:70', 'a', 'b', 'c');
