@@ -160,6 +160,7 @@ describe('the log of bulk changes', () => {
     ['shared/1', 'shared/2', 'shared/3', 'PREFIX'],
     ['again/1', 'again/1', 'again/2', 'PREFIX'],
     ['own/1', 'owner', 'own/2', 'own/'],
+    ['grün/ä', 'grün', 'grün/ö', "'grün/'"],
   ] as const) {
     it(`spares a write of ${other} between the imported keys ${first} and ${last}`, async () => {
       const imported = await importAround(first, other, last);

@@ -69,7 +69,10 @@ export class ImportFootprint implements Footprint {
     for (const cursor = new OperationCursor(payload); cursor.next();) {
       // An undo brings back no key that has expired.
       if (!cursor.isData || cursor.isExpiry) continue;
-      const key = payload.toString('utf8', cursor.keyStart, cursor.valueStart);
+      const { nextKey } = this.#batch;
+      const key = hasAsciiKey(payload, cursor, nextKey)
+        ? nextKey
+        : payload.toString('utf8', cursor.keyStart, cursor.valueStart);
       if (this.#batch.take(key)) {
         this.#coveredLength = this.#sharedLength;
       } else if (!isPageKey(key)) {
@@ -90,11 +93,26 @@ class ExpectedKeys {
     this.#keys = keys;
   }
 
+  /** The key that the log is most likely to have next. It is empty after the last one. */
+  get nextKey(): string {
+    return this.#keys[this.#nextIndex] ?? '';
+  }
+
   /** Returns true if the batch has a further write of this key. */
   take(key: string): boolean {
-    if (key !== this.#keys[this.#nextIndex] && !(this.#set ??= new Set(this.#keys)).has(key)) return false;
+    if (key !== this.nextKey && !(this.#set ??= new Set(this.#keys)).has(key)) return false;
     const index = this.#keys.indexOf(key, this.#nextIndex);
     if (index !== -1) this.#nextIndex = index + 1;
     return index !== -1;
   }
+}
+
+/** Compares a key in place, because decoding each of its keys would slow an import down. */
+function hasAsciiKey(payload: Buffer, { keyStart, valueStart }: OperationCursor, key: string): boolean {
+  if (valueStart - keyStart !== key.length) return false;
+  for (let index = 0; index < key.length; index += 1) {
+    const code = key.charCodeAt(index);
+    if (code >= 0x80 || code !== payload[keyStart + index]) return false;
+  }
+  return true;
 }
