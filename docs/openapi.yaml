@@ -1733,6 +1733,7 @@ components:
         positions: { $ref: '#/components/schemas/Positions' }
         inStep: { type: boolean, description: Reads on this node see every write acknowledged at `ack=step`. }
         doubt: { oneOf: [{ $ref: '#/components/schemas/Doubt' }, { type: 'null' }] }
+        mayBeDeposed: { type: boolean, description: The node is a primary that a replica may have replaced. }
         readDefault: { type: string, enum: [current, any], description: What a read without `read` gets. }
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }

@@ -44,6 +44,8 @@ export interface NodeStatus {
   readonly inStep: boolean;
   /** Why reads on this node may be stale, or null if the node knows of no such reason. */
   readonly doubt: StepDoubt | null;
+  /** True if this primary is `alone`, and a replica may have replaced it. One that was stopped cleanly has not. */
+  readonly mayBeDeposed?: boolean | undefined;
   /** What a read gets that names no level. It is `any` in a cluster that does not use the ack level `step`. */
   readonly readDefault: ReadDefault;
   readonly uptimeMs: number;

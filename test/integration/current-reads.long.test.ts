@@ -110,6 +110,61 @@ describe('plain reads of real nodes', () => {
     }
   });
 
+  describe('that make a backup of a primary without an arbiter', () => {
+    let primary: NodeProcess;
+    let replica: NodeProcess;
+
+    beforeEach(async () => {
+      cluster = await TestCluster.create();
+      primary = await cluster.start('primary');
+      replica = await cluster.start('replica', { follow: primary.url });
+      await primary.set('price', '10', 'all');
+      await eventually(async () => (await replica.request('GET', '/readyz?step=true')).status === 200);
+    });
+    afterEach(() => cluster.dispose());
+
+    async function untilAlone(): Promise<void> {
+      await eventually(
+        async () => (await primary.request('GET', '/get/price')).headers['shiplog-step'] === 'alone',
+      );
+    }
+
+    function backUp(...flags: readonly string[]) {
+      return Promise.all(
+        [['export'], ['snapshot', 'save']].map((words) =>
+          shiplog([
+            ...words,
+            join(cluster.directory, `saved-by-${words[0]}`),
+            '--url',
+            primary.url,
+            ...flags,
+          ]),
+        ),
+      );
+    }
+
+    it('fail if the replica may have been promoted, but not with --allow-stale', async () => {
+      await replica.kill();
+      await untilAlone();
+      expect((await primary.request('GET', '/snapshot?wait=100ms')).status).to.equal(503);
+      for (const { code, stderr } of await backUp()) expect(code, stderr).to.equal(75);
+      expect((await readdir(cluster.directory)).join()).to.not.include('saved-by');
+      for (const { code, stderr } of await backUp('--allow-stale')) {
+        expect(code, stderr).to.equal(0);
+        expect(stderr).to.include('may be behind');
+      }
+    });
+
+    it('go on without a warning if the replica was stopped cleanly', async () => {
+      await replica.stop();
+      await untilAlone();
+      for (const { code, stderr } of await backUp()) {
+        expect(code, stderr).to.equal(0);
+        expect(stderr).to.not.include('may be behind');
+      }
+    });
+  });
+
   describe('beside a writer', () => {
     let primary: NodeProcess;
     let replica: NodeProcess;

@@ -1,9 +1,12 @@
 import { expect } from 'chai';
-import { stub } from 'sinon';
+import { restore, stub } from 'sinon';
+import { StepPace } from '../../lib/cluster/read-leases/step-pace.ts';
+import { untilBackupShown } from '../../lib/http/data/until-shown.ts';
 import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
+import { ACCEPTS_STALE } from '../../lib/protocol/read-level.ts';
 import { FILLS_PATH } from '../../lib/services/fill-reads.ts';
 import { ArbitratedCluster } from '../cluster/auto-failover/arbitrated-cluster.ts';
-import { StampedCalls } from '../faults/simulation/stamped-calls.ts';
+import { StampedCalls, requestOf } from '../faults/simulation/stamped-calls.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 
@@ -110,6 +113,96 @@ describe('a plain read', () => {
       await breakLink({ ackDefault: 'local' }, {});
       expect(await read(replica)).to.equal(10);
       expect(replica.node.report.status()).to.include({ doubt: null, readDefault: 'any' });
+    });
+  });
+
+  describe('that makes a backup, on a primary that is alone and has no arbiter,', () => {
+    let a: Machine;
+    let b: Machine;
+
+    beforeEach(async () => {
+      cluster = new MemoryCluster();
+      a = cluster.machine('a', { live: STEP });
+      b = cluster.machine('b', { live: STEP, follow: a.url });
+      await a.start();
+      await b.start();
+      await cluster.clock.advance(3_000);
+      await write(a, 10);
+    });
+
+    /** Resolves with the number that a backup would hold, or with the text of the refusal. */
+    function backingUp(machine: Machine, headers = {}): Promise<number | string> {
+      const shown = untilBackupShown(requestOf('GET', '/export', headers), machine.node, '');
+      return shown.then(() => Number(machine.get('price')), String);
+    }
+
+    async function backUp(machine: Machine): Promise<number | string> {
+      await cluster.clock.advance(3_000);
+      const { doubt, mayBeDeposed } = machine.node.report.status();
+      const outcome = await cluster.clock.until(backingUp(machine));
+      expect([doubt, mayBeDeposed]).to.deep.equal(['alone', typeof outcome === 'string']);
+      return outcome;
+    }
+
+    it('fails if the replica is cut off, unless it accepts old data', async () => {
+      cluster.network.partition(a.url, b.url);
+      expect(await backUp(a)).to.match(/hears of no replica.*--allow-stale/);
+      expect(await backingUp(a, ACCEPTS_STALE)).to.equal(10);
+    });
+
+    it('fails after a restart of the primary', async () => {
+      await b.stop();
+      await a.stop();
+      await a.start();
+      expect(await backUp(a)).to.include('hears of no replica');
+    });
+
+    it('waits for the replica to come back', async () => {
+      b.kill();
+      await cluster.clock.advance(3_000);
+      const waiting = backingUp(a);
+      await b.start();
+      expect(await cluster.clock.until(waiting)).to.equal(10);
+    });
+
+    it('goes on if the replica was stopped cleanly', async () => {
+      await b.stop();
+      expect(await backUp(a)).to.equal(10);
+    });
+
+    it('fails if that replica has come back, and crashed', async () => {
+      await b.stop();
+      await b.start();
+      await cluster.clock.advance(3_000);
+      b.kill();
+      expect(await backUp(a)).to.include('hears of no replica');
+    });
+
+    it('goes on if the replica is connected, but too slow for a lease', async () => {
+      stub(StepPace.prototype, 'allows').returns(false);
+      try {
+        expect(await backUp(a)).to.equal(10);
+      } finally {
+        restore();
+      }
+    });
+
+    it('goes on if the node has just replaced a dead primary', async () => {
+      await b.stop();
+      await b.start();
+      await cluster.clock.advance(3_000);
+      a.kill();
+      await cluster.clock.until(
+        Array.fromAsync(b.node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })),
+      );
+      expect(await backUp(b)).to.equal(10);
+    });
+
+    it('goes on once the crashed replica is forgotten', async () => {
+      b.kill();
+      await cluster.clock.advance(15_000);
+      await cluster.clock.until(a.node.admin.forget('b'));
+      expect(await cluster.clock.until(backingUp(a))).to.equal(10);
     });
   });
 

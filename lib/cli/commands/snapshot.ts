@@ -136,7 +136,11 @@ async function currentStatus(context: CommandContext, url: string, flags: LagFla
   const status = await client.status();
   reportLag(context, status, flags);
   if (status.readDefault !== 'current' || flags.allowStale === true) return status;
-  await catchUp(connectionOf(context, url));
+  await catchUp(connectionOf(context, url), 'current');
+  const current = await client.status();
+  if (current.mayBeDeposed !== true) return current;
+  // The download accepts old data so that it can resume, and thus skips the node's own check of a backup.
+  await catchUp(connectionOf(context, url), 'step');
   return client.status();
 }
 

@@ -18,7 +18,7 @@ const MONITOR_INTERVAL_MS = 5_000;
 
 export const FAIL_IF_BEHIND_OPTION = [
   '--fail-if-behind',
-  'exit with code 75 at once if the node lags, or is a primary that hears no replica',
+  'exit with code 75 at once if the node lags, or is a primary that may have been replaced',
 ] as const;
 
 export function allowStaleOption(): Option {
@@ -91,8 +91,8 @@ export function reportLag({ terminal }: CommandContext, status: StatusDocument, 
   if (!refusesStale || flags.allowStale === true) terminal.warn(message);
 }
 
-function lagReasonOf({ role, doubt, upstream }: StatusDocument): string | undefined {
-  if (doubt === 'alone') return 'it has lost touch with a replica, which may have taken over';
+function lagReasonOf({ role, doubt, mayBeDeposed, upstream }: StatusDocument): string | undefined {
+  if (mayBeDeposed ?? doubt === 'alone') return 'it has lost touch with a replica, which may have taken over';
   if (role !== 'replica') return undefined;
   if (upstream === null) return 'it follows no primary';
   const { lagMs, connected, url } = upstream;

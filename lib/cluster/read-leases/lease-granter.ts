@@ -14,6 +14,7 @@ import { HolderGrace } from './holder-grace.ts';
 import { type ReplicaLink, leaseLengthMs } from './lease-length.ts';
 import type { LongLeases } from './long-leases.ts';
 import { OwnStalls, SAMPLE_INTERVAL_MS } from './own-stalls.ts';
+import { PossibleSuccessors } from './possible-successors.ts';
 import { GrantedLeases, LEASE_MS, RELEASE_REQUEST, type StepGrant, UNREACHABLE_LSN } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX, type StepPace } from './step-pace.ts';
 
@@ -64,6 +65,7 @@ export interface LeaseGranterOptions {
 }
 
 export class LeaseGranter {
+  readonly successors: PossibleSuccessors;
   readonly #options: LeaseGranterOptions;
   readonly #leases: GrantedLeases;
   readonly #stalls: OwnStalls;
@@ -82,6 +84,7 @@ export class LeaseGranter {
 
   constructor(options: LeaseGranterOptions) {
     this.#options = options;
+    this.successors = new PossibleSuccessors(options);
     this.#leases = new GrantedLeases(options.clock, () => this.#noteEnded());
     this.#stalls = new OwnStalls(options.clock);
     this.#grace = new HolderGrace({
@@ -287,6 +290,7 @@ export class LeaseGranter {
     if (request === RELEASE_REQUEST) {
       this.#leases.end(nodeId);
       this.#grace.renew(nodeId, 0);
+      this.successors.noteRelease(nodeId);
       this.#options.fence?.()?.leaseEnds.fire();
       // The replica waits for this reply before it disconnects, to be sure that its release has arrived.
       stream.pendingGrant = { ask: request, lsn: 0 };
@@ -308,6 +312,7 @@ export class LeaseGranter {
     const grant = { ask: request, lsn: wal.end.lsn, leaseMs: leaseMs === LEASE_MS ? undefined : leaseMs };
     this.#leases.grant(nodeId, grant);
     this.#grace.renew(nodeId, leaseMs);
+    this.successors.noteGrant(nodeId);
     // A replica must not serve up-to-date reads if it is late, or if another holder may have taken over. It
     // still gets a grant, because confirming one is how it proves that it follows this node.
     const isUsable = pace === 'in-step' && this.#endsBeforeSuccessor(nodeId, leaseMs);

@@ -18,6 +18,8 @@ export interface LeasedReadsApi {
    * an operator can replace: it goes on taking writes, so it has the latest ones.
    */
   readonly mayBeStale: boolean;
+  /** True if this is a primary that another node may have replaced, by a takeover or by an operator's promotion. */
+  readonly mayBeDeposed: boolean;
   /** Call this again and again while a read waits. A primary then removes a silent holder without delay. */
   noteWaitingRead(): void;
   /** This is true if reads on this node show every write that any node has acknowledged. */

@@ -108,6 +108,11 @@ export class LeasedReads implements LeasedReadsApi {
     return leases === undefined || leases.mayBeReplaced || leases.minAppliedLsn < 0;
   }
 
+  get mayBeDeposed(): boolean {
+    if (this.doubt !== 'alone') return false;
+    return this.mayBeStale || this.#options.generation.downstream!.leases.successors.mayHaveTakenOver;
+  }
+
   noteWaitingRead(): void {
     this.#options.generation.downstream?.leases.noteWaitingRead();
   }
@@ -135,7 +140,8 @@ export class LeasedReads implements LeasedReadsApi {
   notSure(): ShiplogError {
     const why =
       this.doubt === 'alone'
-        ? 'hears of no replica: another one may be the primary by now'
+        ? 'hears of no replica: another one may be the primary by now; `shiplog status` says more. ' +
+          'To read anyway, add read=any (--allow-stale in commands)'
         : 'is not in step: it may be behind';
     return expectedError('not-in-step', `${this.#options.node.name} ${why}`);
   }

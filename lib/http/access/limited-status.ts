@@ -23,6 +23,7 @@ export function limitedStatusOf(
     positions: status.positions,
     inStep: status.inStep,
     doubt: status.doubt,
+    mayBeDeposed: status.mayBeDeposed,
     readDefault: status.readDefault,
     uptimeMs: status.uptimeMs,
     timeMs: status.timeMs,

@@ -62,6 +62,23 @@ export async function untilPrefixShown(
 }
 
 /**
+ * Works like `untilPrefixShown`, for an export or a snapshot. A primary that an operator may have replaced still
+ * serves other reads. But an old backup goes unnoticed until a restore, so this waits for a replica to follow.
+ * @throws ShiplogError `not-in-step` if none does.
+ */
+export async function untilBackupShown(
+  request: WaitingRequest,
+  node: ReadingNode & Pick<NodeApi, 'fills'>,
+  prefix: string,
+): Promise<void> {
+  const { parameters } = request.head;
+  await untilPrefixShown(request, node, prefix);
+  if (mustBeCurrent(node, parameters) && node.step.mayBeDeposed) {
+    await untilPrefixShown(request, node, prefix, { ...parameters, level: 'step' });
+  }
+}
+
+/**
  * Call this when a read has missed keys. If the result is a promise, a fill may have created one of them, and the
  * caller has to read again after it.
  */

@@ -14,7 +14,7 @@ import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { NDJSON_TYPE, PROGRESS_PARAMETER } from '../answer/progress-lines.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { untilEverywhere, untilPrefixShown, verifyStep } from '../data/until-shown.ts';
+import { untilBackupShown, untilEverywhere, verifyStep } from '../data/until-shown.ts';
 import { READ_PARAMETERS } from '../request/parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
@@ -33,11 +33,11 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const { node, streams } = options;
   ctx.set(DATA_HEADERS);
   const request = stampedRequestOf(ctx, node);
-  const { query, parameters } = request.head;
+  const { query } = request.head;
   const prefix = query.get('prefix') ?? '';
   // An export has no progress lines, so only the parameter's form matters.
   query.flag(PROGRESS_PARAMETER);
-  await untilPrefixShown(request, node, prefix, parameters);
+  await untilBackupShown(request, node, prefix);
   ctx.set('Content-Type', NDJSON_TYPE);
   if (ctx.method === 'HEAD') {
     verifyStep(request, node);

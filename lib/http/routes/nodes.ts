@@ -1,5 +1,5 @@
 /** The routes that nodes call on each other. People may call `/wal` and `/snapshot` too. */
-import { untilPrefixShown, verifyStep } from '../data/until-shown.ts';
+import { untilBackupShown, verifyStep } from '../data/until-shown.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { READ_PARAMETERS } from '../request/parameters.ts';
 import { stampedRequestOf } from './koa-request.ts';
@@ -42,7 +42,7 @@ async function serveSnapshot(ctx: HttpContext, options: RouteOptions): Promise<v
   const { node } = options;
   const request = stampedRequestOf(ctx, node);
   const freshness = request.head.parameters;
-  await untilPrefixShown(request, node, '');
+  await untilBackupShown(request, node, '');
   verifyStep(request, node);
   // With `read=step`, the snapshot must hold every acknowledged write.
   const min = freshness.level === 'step' ? node.reads.visiblePosition() : freshness.min;

@@ -265,7 +265,7 @@ export class StampedCalls {
   }
 }
 
-function requestOf(method: string, path: string, headers = {}): WaitingRequest {
+export function requestOf(method: string, path: string, headers = {}): WaitingRequest {
   const head = new RequestHead(method, { methods: [method], path, scope: 'open' }, '', headers);
   const grant = head.checkAccess(OPEN_ACCESS);
   return {
