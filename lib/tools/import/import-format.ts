@@ -39,6 +39,8 @@ const ETCD: ForeignFormat = {
   kind: 'foreign',
   hint: 'this is an export of etcd, with keys and values in base64: add --format etcd',
 };
+/** An export of etcd begins with its header, unless a filter has reduced it to its entries. */
+const ETCD_START = /^\{\s*"header"\s*:\s*\{\s*"cluster_id"|^\{[^[]*"kvs"\s*:\s*\[\s*\{\s*"key"/;
 const CONSUL: ForeignFormat = {
   kind: 'foreign',
   hint: 'this is an export of Consul, with values in base64: add --format consul',
@@ -78,17 +80,22 @@ export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | 
   return text.startsWith('{') ? formatOfObjects(text, isAll) : formatOfText(text, isAll);
 }
 
-/** Returns the format if the record comes from etcd, Consul or redis-dump, else undefined. */
+/**
+ * Returns the format if the record comes from etcd, Consul or redis-dump, else undefined. A field's name alone
+ * proves nothing, because a map of settings may have a key such as `flags`.
+ */
 export function foreignFormatOf(record: object): ForeignFormat | undefined {
-  if ('kvs' in record || 'mod_revision' in record) return ETCD;
-  if ('flags' in record || 'Flags' in record) return CONSUL;
-  if ('db' in record && 'ttl' in record) return REDIS_LINES;
+  const { key, Key, flags, Flags, db } = record as Readonly<Record<string, unknown>>;
+  if (typeof (key ?? Key) !== 'string') return undefined;
+  if ('mod_revision' in record) return ETCD;
+  if (typeof (flags ?? Flags) === 'number') return CONSUL;
+  if (typeof db === 'number' && 'ttl' in record) return REDIS_LINES;
   return undefined;
 }
 
 /** Tells records from a map of keys, and JSON lines, which need no conversion, from records over several lines. */
 function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined {
-  if (/^\{\s*"(?:header|kvs)"\s*:\s*[{[]/.test(text)) return ETCD;
+  if (ETCD_START.test(text)) return ETCD;
   // If the first two lines both begin with `{`, assume that the file has one JSON object per line. A
   // malformed first line is not caught here: the server reports it during the import.
   const isFirstLineWhole = /^[^\n]*\n\s*\{/.test(text);
@@ -96,7 +103,7 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (end === undefined) {
     if (isFirstLineWhole) return LINES;
     if (!isAll) return undefined;
-    if (!/^\{\s*"(?:key|value|base64|del|type)"\s*:/.test(text)) return OBJECT;
+    if (!/^\{\s*"(?:(?:key|value|base64|del)"\s*:|type"\s*:\s*"header")/.test(text)) return OBJECT;
     return text.includes('\n') ? DOCUMENTS : LINES;
   }
   const rest = text.slice(end);

@@ -343,6 +343,31 @@ describe('ImportSource, with data that it could change', () => {
     return { records, failure, notices: source.notices.lines };
   }
 
+  describe("with a map whose keys are also fields of another store's export", () => {
+    const maps: readonly Record<string, string>[] = [
+      { flags: 'beta,search' },
+      { Key: 'abc', Flags: '0' },
+      { kvs: 'on' },
+      { mod_revision: '7' },
+      { db: 'postgres', ttl: '30' },
+      { type: 'shop', notes: 'n'.repeat(70_000) },
+    ];
+    for (const map of maps) {
+      it(`imports ${Object.keys(map).join(' and ')}`, async () => {
+        const text = Object.entries(map).map(([key, value]) => `${JSON.stringify({ key, value })}\n`);
+        const content = Buffer.from(JSON.stringify(map, null, 2));
+        const chunks = [content.subarray(0, 66_000), content.subarray(66_000)];
+        expect(await read(chunks)).to.include({ text: text.join(''), failure: undefined });
+      });
+    }
+
+    for (const map of [{ header: { color: 'red' } }, { kvs: ['a'] }, { flags: 3 }, { db: 0, ttl: 30 }]) {
+      it(`says that a value of ${JSON.stringify(map)} is not a string`, async () => {
+        expect((await read([Buffer.from(JSON.stringify(map))])).failure).to.include('is not a string');
+      });
+    }
+  });
+
   describe('from etcd', () => {
     const plain = { key: base64('a'), value: base64('1') };
     const leased = JSON.stringify({ kvs: [plain, { key: base64('lock'), value: base64('ann'), lease: 7 }] });
