@@ -7,7 +7,7 @@ const PROBE_MS = 1_000;
 /**
  * Returns whether the server at an http:// URL speaks TLS, by trying a handshake. The probe sends no token.
  *
- * A node with TLS closes this client's plain connection without a response. That looks just like a node
+ * Many servers with TLS close a plain connection without a response. That looks just like a node
  * that has executed a write and then crashed.
  */
 export async function expectsTls(channel: Channel, url: string): Promise<boolean> {

@@ -272,7 +272,10 @@ export class RetriedRequest<Result> {
   async #wrongSchemeError(url: string, failure: unknown): Promise<CodedError | undefined> {
     const { channel, selector } = this.#context;
     const isSuspect = !selector.isConfirmed(url) && connectionFailureOf(failure) === 'closed';
-    if (!isSuspect || isShiplogError(failure) || !(await expectsTls(channel, url))) return undefined;
+    const speaksTls = isShiplogError(failure)
+      ? failure.extra['expectsTls'] === true
+      : isSuspect && (await expectsTls(channel, url));
+    if (!speaksTls) return undefined;
     const message = `${withoutSecrets(url)} speaks TLS, so its URL begins with https://`;
     return new CodedError('bad-config', message, { cause: failure });
   }

@@ -8,9 +8,6 @@ import { problemAsHttp } from '../answer/problem.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 
 const LOG_INTERVAL_MS = 60_000;
-const USER_AGENT = /\r\nuser-agent:[ \t]*([^\r]*)/i;
-/** JavaScript runtimes send these agents when Shiplog's client uses their `fetch`. */
-const RUNTIME_AGENT = /^(node|undici|Bun|Deno)\b/;
 
 /** An HTTP method begins with a capital letter, and no TLS record does. */
 export function beginsPlainRequest(firstBytes: Buffer): boolean {
@@ -35,20 +32,9 @@ export class PlainRequests {
         address: socket.remoteAddress,
       });
     }
-    if (mayBeOwnProgram(firstBytes)) return undefined;
-    return problemAsHttp(
-      new ShiplogError('bad-request', 'this port speaks TLS, not plain HTTP: begin the URL with https://'),
-    );
+    // A replica would pass a refusal on to its client, whose own URL is right.
+    if (firstBytes.includes(`\r\n${FORWARDED_HEADER}:`)) return undefined;
+    const message = 'this port speaks TLS, not plain HTTP: begin the URL with https://';
+    return problemAsHttp(new ShiplogError('bad-request', message, { extra: { expectsTls: true } }));
   }
-}
-
-/**
- * Shiplog's client, commands and nodes recognize a TLS port by a connection that closes without a response.
- * They then name the cause themselves and try their other URLs, whereas a 400 would end the call. They send
- * no User-Agent of their own, but a replica forwards that of its client.
- */
-function mayBeOwnProgram(firstBytes: Buffer): boolean {
-  const head = firstBytes.toString('latin1');
-  const agent = USER_AGENT.exec(head)?.[1];
-  return agent === undefined || RUNTIME_AGENT.test(agent) || head.includes(`\r\n${FORWARDED_HEADER}:`);
 }

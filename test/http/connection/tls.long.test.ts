@@ -91,11 +91,8 @@ describe('a node that speaks HTTPS', () => {
     expect((await half.answer())!.body).to.equal('value');
   });
 
-  it('drops clients that speak plain HTTP without a User-Agent, or take too long for the handshake', async () => {
+  it('drops clients that take too long for the handshake', async () => {
     server = await TestServer.start({ tls, limits: { headersTimeoutMs: 200 } });
-    const plain = await RawClient.open(server.port);
-    await plain.send(GET);
-    expect(await plain.ended()).to.not.include('HTTP/');
     const silent = connect(server.port, '127.0.0.1').on('error', () => {});
     await new Promise((resolve) => silent.once('close', resolve).resume());
     expect((await ask(GET))!.status).to.equal(404);
@@ -106,7 +103,8 @@ describe('a node that speaks HTTPS', () => {
     server = await TestServer.start({ tls, onWarning: (message) => void warnings.push(message) });
     const head = `HTTP/1.1\r\n${HOST}User-Agent: curl/8.0\r\n`;
     const upload = `PUT /set/k ${head}Content-Length: 500000\r\n\r\n${'v'.repeat(500_000)}`;
-    for (const request of [`DELETE /del/k ${head}\r\n`, upload]) {
+    const ofRuntime = `DELETE /del/k HTTP/1.1\r\n${HOST}User-Agent: node\r\n\r\n`;
+    for (const request of [`DELETE /del/k ${head}\r\n`, upload, GET, ofRuntime]) {
       const plain = await RawClient.open(server.port);
       await plain.send(request);
       const answer = await plain.answer();
@@ -126,7 +124,7 @@ describe('a node that speaks HTTPS', () => {
     expect(await plain.ended()).to.equal('');
   });
 
-  it("leaves it to Shiplog's client to find out that its URL lacks https, with or without fetch", async () => {
+  it("lets Shiplog's client report that its URL lacks https, with or without fetch", async () => {
     server = await TestServer.start({ tls });
     for (const options of [{}, { fetch }]) {
       const client = connectClient(`http://127.0.0.1:${server.port}`, options);
