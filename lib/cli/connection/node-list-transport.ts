@@ -26,7 +26,7 @@ export class NodeListTransport implements Transport {
   }
 
   async request(_baseUrl: string, request: TransportRequest): Promise<TransportResponse> {
-    // A stream can be read only once. An import finds the primary with an empty request before it streams.
+    // A stream can be read only once. An import finds the primary with a probe before it streams.
     if (request.body !== undefined && !(request.body instanceof Uint8Array)) {
       this.#current ??= await this.#choose(request);
       return this.#transport.request(this.#current, request);

@@ -1,6 +1,7 @@
 /** Uploads lines to `POST /import`, and finds out how many the cluster has stored, even after a failure. */
 import { isErrorCode, isShiplogError, ShiplogError } from '../../base/errors.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
+import { ALLOW_EMPTY_HEADER } from '../../protocol/import-headers.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Transport, TransportError } from '../../env/network/transport.ts';
 import { NO_DRY_RUN } from '../calls/arguments.ts';
@@ -164,7 +165,7 @@ export class ImportUpload {
     await exchange.send({
       method: 'POST',
       target: `/import${query}`,
-      headers: { 'content-type': 'application/x-ndjson' },
+      headers: { 'content-type': 'application/x-ndjson', [ALLOW_EMPTY_HEADER]: 'true' },
       body: lines,
     });
     if (exchange.status !== 200) {

@@ -10,6 +10,7 @@ const REQUEST_HEADERS = [
   'idempotency-key',
   'if-match',
   'if-none-match',
+  'shiplog-allow-empty',
   'shiplog-fill',
   'shiplog-flush',
   'shiplog-queue-role',

@@ -6,6 +6,7 @@
  * can get it from `GET /import?id=…`.
  */
 import { ShiplogError } from '../../base/errors.ts';
+import { ALLOW_EMPTY_HEADER, PROBE_HEADER } from '../../protocol/import-headers.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { bulkChangeFields } from '../../env/observe/bulk-change.ts';
 import { loggedMessage } from '../../env/observe/logged-key.ts';
@@ -14,7 +15,7 @@ import type { Grant } from '../access/grant.ts';
 import { keysInBody, noKeys } from '../access/prefix-rules.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
-import { ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
+import { ProgressLines } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { MIN_HEADER, WRITE_PARAMETERS, refuseUnsynced } from '../request/parameters.ts';
@@ -58,10 +59,7 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   const { grant } = request;
   const skip = Number(query.matching('skip', /^\d{1,15}$/, 'a number of lines') ?? 0);
   const id = idIn(query, grant);
-  // An empty body is what a failed export leaves in a pipe. Only Shiplog's commands, which send no User-Agent,
-  // check their input themselves. They find the primary by the redirect of an empty import.
-  const refusesEmpty = ctx.req.headers['user-agent'] !== undefined;
-  const isProbe = !refusesEmpty && wantsProgress(query) && id === undefined && !announcesBody(ctx.req);
+  const isProbe = ctx.req.headers[PROBE_HEADER] === 'primary' && !announcesBody(ctx.req);
   refuseUnsynced(durability, 'an import');
   bodyKindOf(ctx.req.headers);
   if (!announcesBody(ctx.req) && ctx.req.headers['content-length'] === undefined) {
@@ -73,6 +71,11 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
   const route = await routeOfBulkRequest(request, node);
   if (route.kind === 'redirect' || (route.kind === 'forward' && isProbe)) {
     return redirect(ctx, route.primaryUrl, node);
+  }
+  if (isProbe) {
+    ctx.set(POSITION_HEADER, formatPosition(node.reads.visiblePosition()));
+    ctx.body = '';
+    return;
   }
   if (id !== undefined) await node.imports.supersede(id);
   if (route.kind === 'forward') {
@@ -92,7 +95,8 @@ async function runImport(ctx: HttpContext, options: RouteOptions): Promise<void>
     durability,
     quotaName: grant.quotaName,
     skip,
-    refusesEmpty,
+    // An empty body is what a failed export leaves in a pipe.
+    refusesEmpty: ctx.req.headers[ALLOW_EMPTY_HEADER] !== 'true',
     body,
     budget: requestBodies,
     checkKey: (key) => grant.checkKey(key),

@@ -124,6 +124,11 @@ describe('an import, an undo or a range delete at a replica', () => {
       }
     });
 
+    it(`takes an empty import whose client allows that, at the ${node}`, async () => {
+      const server = node === 'primary' ? primary : replica;
+      expect((await server.post('/import', '\n', { 'shiplog-allow-empty': 'true' })).status).to.equal(200);
+    });
+
     it(`gives a late failure its status with progress=false, at the ${node}`, async () => {
       const upload = await beginImport('?progress=false', node === 'primary' ? primary : replica);
       await upload.send('nonsense\n');

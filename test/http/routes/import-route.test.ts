@@ -1,10 +1,14 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
+import { Readable } from 'node:stream';
 import { spy } from 'sinon';
 import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../../lib/base/limits.ts';
+import { ImportUpload } from '../../../lib/client/admin/import-upload.ts';
+import type { Transport } from '../../../lib/env/network/transport.ts';
+import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { heldBuffersBytes } from '../../faults/simulation/held-buffers.ts';
 import { asText } from '../../support/as-text.ts';
@@ -127,13 +131,46 @@ describe('the import route', () => {
     );
   });
 
-  it("refuses an empty body, unless it comes from Shiplog's commands", async () => {
+  for (const agent of ['', 'User-Agent: proxy/1.0\r\n']) {
+    describe(agent === '' ? 'without a User-Agent' : 'with a User-Agent', () => {
+      const send = async (headers: string, body = '') =>
+        (await server.raw(
+          `POST /import HTTP/1.1\r\nHost: localhost\r\n${agent}${headers}Content-Length: ${body.length}\r\n\r\n${body}`,
+        ))!;
+
+      it('refuses an empty body, unless the client allows that', async () => {
+        await start();
+        expect(await send('')).to.include({ status: 400 });
+        expect(await send('Shiplog-Allow-Empty: true\r\n')).to.include({ status: 200 });
+      });
+
+      it('answers a probe with its position, and begins no import', async () => {
+        await start();
+        const begin = spy(server.node.imports, 'begin');
+        const { status, headers } = await send('Shiplog-Probe: primary\r\n');
+        expect([status, headers['shiplog-position'], begin.callCount]).to.deep.equal([200, '1.c04d-41', 0]);
+      });
+
+      it('does not drop the body of a request that calls itself a probe', async () => {
+        await start();
+        await send('Shiplog-Probe: primary\r\n', '{"key":"a","value":"1"}');
+        expect((await table()).get('a')).to.equal('1');
+      });
+    });
+  }
+
+  it('takes an upload of no records from ImportUpload, behind a proxy that adds a User-Agent', async () => {
     await start();
-    await problemOf(await post(''), 400, 'bad-request');
-    const { sent, said, ended } = await upload();
-    sent.end();
-    await ended;
-    expect(said).to.deep.equal([{ type: 'done', lines: 0, position: '1.c04d-41' }]);
+    const { transport: direct, clock } = createRealEnvironment();
+    const transport: Transport = {
+      request: (url, sent) =>
+        direct.request(url, { ...sent, headers: { ...sent.headers, 'user-agent': 'proxy' } }),
+      close: () => direct.close(),
+    };
+    const lines = Readable.from([Buffer.from('\n')]);
+    const empty = new ImportUpload({ transport, clock, url: server.url, id: 'x', skip: 0, lines });
+    const { error } = await empty.run().finally(() => transport.close());
+    expect([error, empty.positionBefore]).to.deep.equal([undefined, '1.c04d-41']);
   });
 
   it('counts empty lines and skips them, and a byte order mark at the beginning of a line', async () => {
@@ -215,13 +252,13 @@ describe('the import route', () => {
   it('is redirected by a replica that does not forward, and by any replica if it is the probe of a command', async () => {
     await start();
     const forward = spy(server.node.routing, 'forward');
-    for (const [kind, body] of [
-      ['forward', ''],
-      ['redirect', '{"key":"a","value":"1"}'],
+    for (const [kind, headers, body] of [
+      ['forward', 'Shiplog-Probe: primary\r\n', ''],
+      ['redirect', '', '{"key":"a","value":"1"}'],
     ] as const) {
       server.stubs.route({ kind, primaryUrl: 'http://primary:1' });
       const response = await server.raw(
-        `POST /import?skip=0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+        `POST /import?skip=0 HTTP/1.1\r\nHost: localhost\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`,
       );
       expect([response!.status, response!.headers['location']]).to.deep.equal([
         307,
