@@ -6,6 +6,7 @@ import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
 import { ACCEPTS_STALE } from '../../lib/protocol/read-level.ts';
 import { FILLS_PATH } from '../../lib/services/fill-reads.ts';
 import { ArbitratedCluster } from '../cluster/auto-failover/arbitrated-cluster.ts';
+import { promote } from '../cluster/promotion/three-nodes.ts';
 import { StampedCalls, requestOf } from '../faults/simulation/stamped-calls.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
@@ -192,9 +193,8 @@ describe('a plain read', () => {
       await b.start();
       await cluster.clock.advance(3_000);
       a.kill();
-      await cluster.clock.until(
-        Array.fromAsync(b.node.admin.promote({ force: false, acceptLoss: null, isDryRun: false })),
-      );
+      await cluster.clock.advance(1_000);
+      expect(await promote(cluster, b)).to.include({ type: 'promoted' });
       expect(await backUp(b)).to.equal(10);
     });
 

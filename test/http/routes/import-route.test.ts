@@ -169,7 +169,8 @@ describe('the import route', () => {
     };
     const lines = Readable.from([Buffer.from('\n')]);
     const empty = new ImportUpload({ transport, clock, url: server.url, id: 'x', skip: 0, lines });
-    const { error } = await empty.run().finally(() => transport.close());
+    const { error } = await empty.run();
+    await transport.close();
     expect([error, empty.positionBefore]).to.deep.equal([undefined, '1.c04d-41']);
   });
 
