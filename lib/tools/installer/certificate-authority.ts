@@ -1,7 +1,6 @@
 /** The CA of a cluster: `ca.key` and `ca.pem` in its folder. */
-import { X509Certificate, createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { X509Certificate, createPublicKey, generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
-import type * as X509 from '@peculiar/x509';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { readTls } from '../../config/tls-files.ts';
 import { CredentialFile } from '../../env/disk/credential-file.ts';
@@ -9,6 +8,7 @@ import type { TlsIdentity } from '../../env/network/tls-credentials.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { isAddress } from './machine.ts';
 import { createFiles } from './private-files.ts';
+import { type CertificateFields, loadX509, signCertificate } from './sign-certificate.ts';
 
 export interface CertificateRequest {
   readonly name: string;
@@ -119,12 +119,6 @@ export function newPrivateKey(): string {
   return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
-async function loadX509(): Promise<typeof X509> {
-  // The library needs this polyfill while it loads.
-  await import('reflect-metadata');
-  return import('@peculiar/x509');
-}
-
 function publicKeyOf(privateKey: string): Buffer<ArrayBuffer> {
   return createPublicKey(privateKey).export({ type: 'spki', format: 'der' });
 }
@@ -132,19 +126,16 @@ function publicKeyOf(privateKey: string): Buffer<ArrayBuffer> {
 async function sign(
   { environment: { clock, random } }: InstallerContext,
   caKey: string,
-  fields: Omit<X509.X509CertificateCreateWithKeyParams, 'signingKey'>,
+  fields: CertificateFields,
 ): Promise<string> {
   const x509 = await loadX509();
-  const key = createPrivateKey(caKey);
-  // An operator may have put a CA of their own into the folder, with another kind of key.
-  const { kty, crv = '' } = key.export({ format: 'jwk' });
-  const name = kty === 'RSA' ? 'RSASSA-PKCS1-v1_5' : kty === 'EC' ? 'ECDSA' : crv;
-  const certificate = await x509.X509CertificateGenerator.create({
-    ...fields,
-    signingKey: key.toCryptoKey({ name, namedCurve: crv, hash: 'SHA-256' }, false, ['sign']),
-    serialNumber: random.bytes(16).toString('hex'),
-    notBefore: new Date(clock.wallMs() - BACKDATE_MS),
-    extensions: [await x509.SubjectKeyIdentifierExtension.create(fields.publicKey), ...fields.extensions!],
-  });
-  return `${certificate.toString('pem')}\n`;
+  return signCertificate(
+    {
+      ...fields,
+      serialNumber: random.bytes(16).toString('hex'),
+      notBefore: new Date(clock.wallMs() - BACKDATE_MS),
+      extensions: [await x509.SubjectKeyIdentifierExtension.create(fields.publicKey), ...fields.extensions!],
+    },
+    caKey,
+  );
 }

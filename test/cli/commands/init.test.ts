@@ -467,25 +467,45 @@ describe('shiplog init', () => {
       await expectValid('node1');
     });
 
-    for (const kind of ['ec -pkeyopt ec_paramgen_curve:P-256', 'rsa:2048']) {
+    function makeCa(kind: string): void {
+      const request = `req -x509 -newkey ${kind} -nodes -days 30 -keyout ca.key -out ca.pem -config config`;
+      const config = [
+        '[req]\ndistinguished_name = name\nx509_extensions = ca\n[name]\n[ca]',
+        'basicConstraints = critical, CA:TRUE\nsubjectKeyIdentifier = 01:02:03\n',
+      ];
+      writeFileSync(folder.path('config'), config.join('\n'));
+      execFileSync('openssl', [...request.split(' '), '-subj', '/O=Shop, Inc./CN=CA 1'], {
+        cwd: folder.path(),
+        stdio: 'ignore',
+      });
+    }
+
+    for (const kind of [
+      'ec -pkeyopt ec_paramgen_curve:P-256',
+      'ec -pkeyopt ec_paramgen_curve:P-521',
+      'ec -pkeyopt ec_paramgen_curve:brainpoolP384r1',
+      'ec -pkeyopt ec_paramgen_curve:secp256k1',
+      'ed25519',
+      'ed448',
+      'rsa:2048',
+      'rsa-pss',
+      'rsa-pss -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha384 -pkeyopt rsa_pss_keygen_saltlen:64',
+    ]) {
       it(`renews with a CA that openssl has made with -newkey ${kind}`, async function () {
         requires(this, 'openssl');
-        const request = `req -x509 -newkey ${kind} -nodes -days 30 -keyout ca.key -out ca.pem -config config`;
-        const config = [
-          '[req]\ndistinguished_name = name\nx509_extensions = ca\n[name]\n[ca]',
-          'basicConstraints = critical, CA:TRUE\nsubjectKeyIdentifier = 01:02:03\n',
-        ];
-        writeFileSync(folder.path('config'), config.join('\n'));
-        execFileSync('openssl', [...request.split(' '), '-subj', '/O=Shop, Inc./CN=CA 1'], {
-          cwd: folder.path(),
-          stdio: 'ignore',
-        });
+        makeCa(kind);
         await folder.init('renew');
         const ca = new X509Certificate(folder.read('ca.pem'));
         expect(certificateOf('node1').checkIssued(ca)).to.equal(true);
         expect(certificateOf('node1').verify(ca.publicKey)).to.equal(true);
       });
     }
+
+    it("refuses an RSA-PSS key whose mask needs another hash, instead of writing a signature that can't be verified", async function () {
+      requires(this, 'openssl');
+      makeCa('rsa-pss -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha256');
+      expect(await refusalOf('renew')).to.include('the parameters of its rsa-pss key are not supported');
+    });
 
     it('names a key that is damaged, and keeps its certificate', async () => {
       writeFileSync(folder.path('node1/node1.key'), 'damaged');
