@@ -21,9 +21,16 @@ import {
   urlOfMachine,
 } from '../../tools/installer/machine.ts';
 import { warnOfArchiveKey } from './archive-key-actions.ts';
+import { suggestGoingBack } from './going-back.ts';
 import { adminCommand, initCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
-import { ownPackage, readPackages } from '../../tools/installer/package-file.ts';
+import {
+  PACKAGE_FILES,
+  isOlder,
+  ownPackage,
+  readPackages,
+  versionOf,
+} from '../../tools/installer/package-file.ts';
 import { type FileFlags, SHARED_FILES, collectSharedFiles } from '../../tools/installer/shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from '../../tools/installer/store-urls.ts';
 
@@ -236,6 +243,8 @@ export async function replacePackage(
   const editor = new FolderEditor(environment, options);
   await editor.checkComplete(machines);
   await checkNoKeyIsLost(editor, cluster.nodes);
+  const sharedPackage = editor.path('shared', PACKAGE_FILES.package);
+  const replaced = await versionOf(sharedPackage);
   if (await editor.dropOutdatedBundle(cluster, files)) {
     terminal.warn('The folders had bundles for two processors. If the machines still differ, name both.');
   }
@@ -246,6 +255,10 @@ export async function replacePackage(
   terminal.success(
     `put ${packages.join(' and ') || `Shiplog ${context.version}`} into the folders of ${options.directory}`,
   );
+  const version = (await versionOf(sharedPackage)) ?? context.version;
+  // A second run finds the same package in the folders, and has to give the same advice.
+  const installed = replaced === undefined || replaced === version ? context.version : replaced;
+  if (isOlder(version, installed)) return suggestGoingBack(context, options.directory, cluster, version);
   if (cluster.archive !== undefined && (await editor.read('shared', SHARED_FILES.archiveKeys)) === '') {
     const command = initCommand(options.directory, 'add-archive-key');
     terminal.warn(`The archive is not encrypted. To encrypt it after the upgrade, run: ${command}`);

@@ -25,8 +25,9 @@ export function suggestInstalling(
   directory: string,
   cluster: ClusterDescription,
   machines: readonly Machine[],
+  installFlags: readonly string[] = [],
 ): void {
-  const commands = machines.flatMap((machine) => installCommands(directory, machine));
+  const commands = machines.flatMap((machine) => installCommands(directory, machine, installFlags));
   const status = adminCommand(directory, ['status', urlOfMachine(cluster.nodes[0]!)]);
   terminal.note('\nNext:');
   for (const command of [...commands, status]) terminal.write(`${command}\n`);
@@ -45,12 +46,16 @@ export function initCommand(directory: string, subcommand: string): string {
 }
 
 /** Returns the commands that copy a machine's folder to that machine, and install it there. */
-function installCommands(directory: string, { name, host }: Machine): readonly string[] {
+function installCommands(
+  directory: string,
+  { name, host }: Machine,
+  flags: readonly string[],
+): readonly string[] {
   const folder = join(directory, name);
   // scp would read a relative path with a colon as a host, and one with a leading dash as a flag.
   const source = /^-|^[^/]*:/.test(folder) ? `./${folder}` : folder;
   return [
     commandLine(['scp', '-r', source, `root@${bracketed(host)}:`], {}),
-    commandLine(['ssh', `root@${host}`, 'sh', `${name}/install.sh`], {}),
+    commandLine(['ssh', `root@${host}`, 'sh', `${name}/install.sh`, ...flags], {}),
   ];
 }

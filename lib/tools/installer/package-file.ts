@@ -12,6 +12,7 @@ export const PACKAGE_FILES = { package: 'shiplog.tgz', secondBundle: 'second-bun
 const GZIP_MAGIC = '1f8b';
 /** A tar file begins with the path of its first entry. */
 const TOP_FOLDER = /^(?:\.\/)?(?:package|shiplog-(?<version>[^/]+)-linux-(?<processor>\w+))\//;
+const MANIFEST = /^(?:\.\/)?[^/]+\/package\.json$/;
 const PATH_BYTES = 100;
 const FASTEST_GZIP = 1;
 
@@ -52,6 +53,28 @@ export async function ownPackage(programDirectory: string): Promise<Files> {
 export function packagesIn(files: Files): Files {
   const names: readonly string[] = Object.values(PACKAGE_FILES);
   return Object.fromEntries(Object.entries(files).filter(([name]) => names.includes(name)));
+}
+
+/** Returns the release in a package's manifest, or undefined if the file is missing or damaged. */
+export async function versionOf(file: string): Promise<string | undefined> {
+  const { list } = await import('tar');
+  let manifest = '';
+  try {
+    list({
+      file,
+      sync: true,
+      filter: (path) => MANIFEST.test(path),
+      onReadEntry: (entry) => entry.on('data', (chunk) => (manifest += chunk.toString())),
+    });
+    return (JSON.parse(manifest) as { version?: string }).version;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Compares the numbers of two releases, without a suffix such as `-rc1`. */
+export function isOlder(version: string, other: string): boolean {
+  return version.split('-')[0]!.localeCompare(other.split('-')[0]!, 'en', { numeric: true }) < 0;
 }
 
 async function readPackage(disk: Disk, file: string): Promise<Package> {

@@ -147,6 +147,54 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(secondBundles()).to.deep.equal([]);
   });
 
+  describe('to a package of another release', () => {
+    const upgradeTo = (version: string, options = {}) =>
+      folder.init('upgrade', fakePackage(folder.scratch, version, options));
+
+    async function setUp(version: string): Promise<void> {
+      folder.version = '2.10.0';
+      await folder.init(
+        '10.0.0.1',
+        '10.0.0.2',
+        '--manual-failover',
+        '--package',
+        fakePackage(folder.scratch, version),
+      );
+    }
+
+    for (const [kind, options] of [
+      ['a bundle', {}],
+      ["npm's package", { top: 'package' }],
+    ] as const) {
+      it(`prints the steps for going back to ${kind} of an earlier one, also in a second run`, async () => {
+        await setUp('2.10.0');
+        for (const run of ['first', 'second']) {
+          const { stdout, stderr } = await upgradeTo('2.9.0', options);
+          expect(stdout, run).to.include('sh node1/install.sh --use-package');
+          expect(stderr, run).to.include('going back').and.not.include('finish');
+        }
+      });
+    }
+
+    it("prints no install command for a release that can't open the table", async () => {
+      await setUp('2.0.0');
+      const { stdout, stderr } = await upgradeTo('1.2.0');
+      expect(stdout).to.equal('');
+      expect(stderr).to.include('move its data aside').and.include('shiplog forget');
+    });
+
+    it('prints an upgrade if the package is older than the command, but newer than the cluster', async () => {
+      await setUp('1.2.0');
+      expect((await upgradeTo('2.0.0')).stderr).to.include('finish the upgrade');
+    });
+
+    it('replaces a package that is damaged', async () => {
+      await setUp('2.0.0');
+      folder.userFile('cluster/shared/shiplog.tgz', gzipSync('damaged').subarray(0, 15));
+      expect((await upgradeTo('2.10.0')).stderr).to.include('finish the upgrade');
+    });
+  });
+
   describe("the archive's keys", () => {
     const CLUSTER = ['10.0.0.1', '--witness', '10.0.0.9', '--archive', 'file:///backup/shop'];
     const keyFiles = (): string[] =>

@@ -14,6 +14,8 @@ export class InitFolder {
   variables: Readonly<Record<string, string>> = {};
   /** The command's clock is so far ahead. */
   daysAhead = 0;
+  /** The command's own release. */
+  version = '0.0.0';
 
   /** Returns what the command has printed. `--dir` comes last, unless `args` has it. */
   async init(...args: readonly string[]): Promise<TestContext['said']> {
@@ -23,7 +25,11 @@ export class InitFolder {
     const program = new Command('shiplog')
       .exitOverride()
       .configureOutput({ writeOut: (text) => context.terminal.write(text), writeErr: () => {} });
-    addInitCommand(program, { ...context, environment: { ...environment, clock } }, PROJECT);
+    addInitCommand(
+      program,
+      { ...context, version: this.version, environment: { ...environment, clock } },
+      PROJECT,
+    );
     const directory = args.includes('--dir') ? [] : ['--dir', this.path()];
     await program.parseAsync(['init', ...args, ...directory], { from: 'user' });
     return context.said;
