@@ -2,7 +2,14 @@
  * Signs a certificate with any key that an operator's own CA may have. The library would sign through WebCrypto,
  * which takes neither RSA-PSS keys nor most curves, so node:crypto makes the signature.
  */
-import { type KeyObject, X509Certificate, createPrivateKey, createPublicKey, sign } from 'node:crypto';
+import {
+  type AsymmetricKeyDetails,
+  type KeyObject,
+  createHash,
+  createPrivateKey,
+  sign,
+  type webcrypto,
+} from 'node:crypto';
 import type * as X509 from '@peculiar/x509';
 
 export type CertificateFields = Omit<X509.X509CertificateCreateWithKeyParams, 'signingKey'>;
@@ -14,7 +21,11 @@ interface SignatureAlgorithm {
   readonly hash?: string;
   readonly namedCurve?: string | undefined;
   readonly saltLength?: number;
+  /** In DER, for an algorithm that is named by its OID. */
+  readonly parameters?: ArrayBuffer;
 }
+
+const RSA_PSS_OID = '1.2.840.113549.1.1.10';
 
 export async function loadX509(): Promise<typeof X509> {
   // The library needs this polyfill while it loads.
@@ -26,7 +37,7 @@ export async function loadX509(): Promise<typeof X509> {
 export async function signCertificate(fields: CertificateFields, privateKey: string): Promise<string> {
   const x509 = await loadX509();
   const key = createPrivateKey(privateKey);
-  const algorithm = algorithmOf(key);
+  const algorithm = algorithmOf(x509, key);
   const { hash, saltLength, namedCurve } = algorithm;
   const subtle = {
     sign(_algorithm: unknown, _key: unknown, data: ArrayBuffer): Uint8Array {
@@ -39,31 +50,19 @@ export async function signCertificate(fields: CertificateFields, privateKey: str
     },
   };
   const certificate = await x509.X509CertificateGenerator.create(
-    { ...fields, signingKey: { algorithm } as unknown as CryptoKey },
-    { subtle } as unknown as Crypto,
+    { ...fields, signingKey: { algorithm } as unknown as webcrypto.CryptoKey },
+    { subtle } as unknown as webcrypto.Crypto,
   );
-  const pem = `${certificate.toString('pem')}\n`;
-  // The library can't describe every restriction of an RSA-PSS key, such as a second hash for its mask.
-  if (new X509Certificate(pem).verify(createPublicKey(key))) return pem;
-  throw new Error(`the parameters of its ${key.asymmetricKeyType} key are not supported`);
+  return `${certificate.toString('pem')}\n`;
 }
 
-function algorithmOf({
-  asymmetricKeyType: type,
-  asymmetricKeyDetails: details = {},
-}: KeyObject): SignatureAlgorithm {
+function algorithmOf(x509: typeof X509, key: KeyObject): SignatureAlgorithm {
+  const { asymmetricKeyType: type, asymmetricKeyDetails: details = {} } = key;
   switch (type) {
     case 'rsa':
       return { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' };
-    case 'rsa-pss': {
-      // The key may prescribe a hash, and a shortest salt. Most verifiers want a salt as long as the hash.
-      const bits = Number((details.hashAlgorithm ?? 'sha256').replace('sha', ''));
-      return {
-        name: 'RSA-PSS',
-        hash: `SHA-${bits}`,
-        saltLength: Math.max(bits / 8, details.saltLength ?? 0),
-      };
-    }
+    case 'rsa-pss':
+      return pssAlgorithmOf(x509, details);
     case 'ec':
       return { name: 'ECDSA', hash: 'SHA-256', namedCurve: details.namedCurve };
     case 'ed448':
@@ -71,4 +70,19 @@ function algorithmOf({
     default:
       return { name: String(type) };
   }
+}
+
+/** An RSA-PSS key may prescribe a hash, another hash for its mask, and a shortest salt. */
+function pssAlgorithmOf(x509: typeof X509, details: AsymmetricKeyDetails): SignatureAlgorithm {
+  const { hashAlgorithm = 'sha256', mgf1HashAlgorithm = hashAlgorithm } = details;
+  const hash = hashAlgorithm.replace('sha', 'SHA-');
+  // Most verifiers want a salt as long as the hash.
+  const saltLength = Math.max(createHash(hash).digest().length, details.saltLength ?? 0);
+  const parameters = x509.RsaAlgorithm.createPssParams(hash, saltLength)!;
+  const ofMask = x509.RsaAlgorithm.createPssParams(mgf1HashAlgorithm.replace('sha', 'SHA-'), saltLength)!;
+  parameters.maskGenAlgorithm = ofMask.maskGenAlgorithm;
+  class Encoded extends x509.AsnData<typeof parameters> {
+    protected onInit(): void {}
+  }
+  return { name: RSA_PSS_OID, hash, saltLength, parameters: new Encoded(parameters).rawData };
 }

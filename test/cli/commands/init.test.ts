@@ -489,6 +489,7 @@ describe('shiplog init', () => {
       'ed448',
       'rsa:2048',
       'rsa-pss',
+      'rsa-pss -pkeyopt rsa_pss_keygen_md:sha256',
       'rsa-pss -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha384 -pkeyopt rsa_pss_keygen_saltlen:64',
     ]) {
       it(`renews with a CA that openssl has made with -newkey ${kind}`, async function () {
@@ -500,12 +501,6 @@ describe('shiplog init', () => {
         expect(certificateOf('node1').verify(ca.publicKey)).to.equal(true);
       });
     }
-
-    it("refuses an RSA-PSS key whose mask needs another hash, instead of writing a signature that can't be verified", async function () {
-      requires(this, 'openssl');
-      makeCa('rsa-pss -pkeyopt rsa_pss_keygen_md:sha384 -pkeyopt rsa_pss_keygen_mgf1_md:sha256');
-      expect(await refusalOf('renew')).to.include('the parameters of its rsa-pss key are not supported');
-    });
 
     it('names a key that is damaged, and keeps its certificate', async () => {
       writeFileSync(folder.path('node1/node1.key'), 'damaged');
