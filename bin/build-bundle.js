@@ -25,8 +25,8 @@ const ROOT = resolve(import.meta.dirname, '..');
 const MISSING_LICENSES = {
   'node_modules/@aws-sdk/credential-provider-http': 'node_modules/@aws-sdk/core/LICENSE',
   'node_modules/@aws-sdk/nested-clients': 'node_modules/@aws-sdk/core/LICENSE',
-  'node_modules/@nodable/entities': 'node_modules/fast-xml-parser/LICENSE',
   'node_modules/koa-compose': 'bin/licenses/koa-compose.txt',
+  'node_modules/saxes': 'bin/licenses/saxes.txt',
 };
 
 const options = program

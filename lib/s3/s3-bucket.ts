@@ -116,7 +116,7 @@ export class S3Bucket {
   async deleteVersions(key: string, signal: AbortSignal): Promise<void> {
     const query = stringify({ prefix: key, versions: '' });
     const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
-    const ids = parseVersionIds(body.toString(), key);
+    const ids = await parseVersionIds(this.#options.clock, body.toString(), key);
     if (typeof ids === 'string') throw this.#unlikeS3(ids);
     // The newest version goes last, so that an interruption does not bring an older one back.
     for (const versionId of ids.toReversed()) {
@@ -135,7 +135,7 @@ export class S3Bucket {
       prefix,
     });
     const { body } = await this.#send('', { method: 'GET', query, headers: {} }, signal);
-    const page = parseListingPage(body.toString());
+    const page = await parseListingPage(this.#options.clock, body.toString());
     if (typeof page === 'string') throw this.#unlikeS3(page);
     if (token !== undefined && page.nextToken === token) {
       throw this.#unlikeS3('it repeats a page of a listing');
@@ -180,7 +180,7 @@ export class S3Bucket {
       ),
     );
     if (response.status === 200 || (response.status === 204 && method === 'DELETE')) return response;
-    throw errorOf(`${method} ${this.#origin}${path}`, response, credentials);
+    throw await errorOf(this.#options.clock, `${method} ${this.#origin}${path}`, response, credentials);
   }
 
   /** Sends a request and reads its response, for as long as that makes progress. */
@@ -229,10 +229,15 @@ async function* restarting(limit: TimeLimit, chunks: AsyncIterable<Uint8Array>):
 }
 
 /** Only the code and the message are taken from the response. Its other fields may repeat the credentials. */
-function errorOf(request: string, response: WholeResponse, credentials: S3Credentials): S3Error {
+async function errorOf(
+  clock: Clock,
+  request: string,
+  response: WholeResponse,
+  credentials: S3Credentials,
+): Promise<S3Error> {
   const { status, headers, body } = response;
   const { accessKeyId, secretAccessKey, sessionToken, renewalFailure } = credentials;
-  const { Code: code, Message: message = '' } = parseError(body.toString()) ?? {};
+  const { Code: code, Message: message = '' } = (await parseError(clock, body.toString())) ?? {};
   if (code === undefined) {
     return new S3Error(`${request}: status ${status} without an error of S3`, status, code);
   }
