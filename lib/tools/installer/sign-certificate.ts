@@ -2,14 +2,7 @@
  * Signs a certificate with any key that an operator's own CA may have. The library would sign through WebCrypto,
  * which takes neither RSA-PSS keys nor most curves, so node:crypto makes the signature.
  */
-import {
-  type AsymmetricKeyDetails,
-  type KeyObject,
-  createHash,
-  createPrivateKey,
-  sign,
-  type webcrypto,
-} from 'node:crypto';
+import { type AsymmetricKeyDetails, type KeyObject, createHash, createPrivateKey, sign } from 'node:crypto';
 import type * as X509 from '@peculiar/x509';
 
 export type CertificateFields = Omit<X509.X509CertificateCreateWithKeyParams, 'signingKey'>;
@@ -50,8 +43,8 @@ export async function signCertificate(fields: CertificateFields, privateKey: str
     },
   };
   const certificate = await x509.X509CertificateGenerator.create(
-    { ...fields, signingKey: { algorithm } as unknown as webcrypto.CryptoKey },
-    { subtle } as unknown as webcrypto.Crypto,
+    { ...fields, signingKey: { algorithm } },
+    { subtle },
   );
   return `${certificate.toString('pem')}\n`;
 }
