@@ -44,6 +44,8 @@ tls:
   # A Secret with tls.crt, tls.key and ca.crt. Without one, the chart makes a certificate, and keeps it in NAME-tls.
   # Argo CD and `helm template` need one, because they would make a new certificate each time.
   existingSecret: ''
+  # Replaces certificates of an earlier CA, also the gateways'. Set it once all clients have loaded the current ca.crt.
+  replaceCa: false
 
 archive:
   # For example: s3://backups/shop?region=eu-west-1. A directory would have to be the same for all pods.

@@ -18,6 +18,7 @@ import {
   tokenSubcommands,
 } from '../init/init-subcommands.ts';
 import { NodeRestart } from '../../tools/installer/node-restart.ts';
+import { renewSecret } from '../../tools/installer/renew-secret.ts';
 
 export function addInitCommand(program: Command, context: CommandContext, programDirectory: string): void {
   const creationOptions = [directoryOption(), daysOption(), listenOption(), ...newClusterOptions()];
@@ -67,7 +68,19 @@ If the first host has the name of a command, write it as node1=HOST.`,
     });
   addSubcommands(init.commandsGroup('Later, for machines:'), machineSubcommands(context, folderOf));
   addSubcommands(init.commandsGroup('Later, for access tokens:'), tokenSubcommands(context, folderOf));
+  addRenewSecretSubcommand(init, context);
   addHelpSubcommand(init);
+}
+
+/** The command is hidden, because only the Helm chart runs it. */
+function addRenewSecretSubcommand(init: Command, context: CommandContext): void {
+  const command = init.command('renew-secret <url>', { hidden: true });
+  command.addOption(directoryOption()).addOption(daysOption());
+  command.action(async (url: string) => {
+    const { dir, days } = command.optsWithGlobals<InitFlags>();
+    const until = await renewSecret(context, { url: new URL(url), directory: dir, days });
+    context.terminal.success(`the certificate is valid until ${until.toISOString()}`);
+  });
 }
 
 function addSubcommands(init: Command, subcommands: readonly Subcommand[]): void {

@@ -61,6 +61,12 @@ describe("the chart's templates", () => {
     for (const host of [pod, 'shop-shiplog', 'shop-shiplog.prod', 'shop.example.com', 'localhost']) {
       expect(nodes.checkHost(host), host).to.be.a('string');
     }
+    for (const host of configOfFirstPod(manifests).allowedHosts.filter((each) => each !== '10.0.0.7')) {
+      expect(nodes.checkHost(host), host).to.be.a('string');
+    }
+    for (const { validFromDate, validToDate } of [nodes, certificateIn('shop-shiplog-redis-tls')]) {
+      expect(validToDate.getTime() - validFromDate.getTime()).to.be.at.most(825 * 86_400_000);
+    }
     expect(nodes.checkIP('10.0.0.7')).to.be.a('string');
     expect(certificateIn('shop-shiplog-redis-tls').checkHost('shop-shiplog-redis')).to.be.a('string');
     expect(JSON.stringify(find(manifests, 'Deployment')))

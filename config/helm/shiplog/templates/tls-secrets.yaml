@@ -1,9 +1,9 @@
 {{- $name := include "shiplog.name" . }}
 {{- $nodes := include "shiplog.tlsName" . }}
 {{- if and $nodes (not .Values.tls.existingSecret) }}
-{{- /* The wildcard also covers the pods that a later upgrade adds. */}}
+{{- /* The wildcard covers a pod that an upgrade adds, even while the other pods still have the old certificate. */}}
 {{- $pods := include "shiplog.hostNames" (list . (printf "*.%s" (include "shiplog.headlessName" .))) | fromJsonArray }}
-{{- $hosts := concat (include "shiplog.hostNames" (list . $name) | fromJsonArray) $pods (.Values.allowedHosts | default list) }}
+{{- $hosts := concat (include "shiplog.addresses" . | fromJson).allowedHosts $pods }}
 ---
 {{ include "shiplog.tlsSecret" (dict "root" . "path" "tls" "name" $nodes "hosts" $hosts) }}
 {{- end }}
