@@ -76,7 +76,7 @@ describe('a node process', () => {
     });
     expect((await node.request('POST', '/gateways', { body: report })).status).to.equal(200);
     const importAsShop = () =>
-      node.request('POST', '/import', { headers: { host: 'shop.example' }, body: '' });
+      node.request('POST', '/import', { headers: { host: 'shop.example' }, body: '{"del":"key"}' });
     expect((await importAsShop()).body).to.include('foreign-host');
 
     await writeFile(config, '{"allowedHosts": ["shop.example"]}');
