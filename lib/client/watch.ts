@@ -33,6 +33,9 @@ export interface WatchOptions extends CallOptions {
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
 
+/** With `wait`, a node tells its position once no watched key has changed for that long, and ends the stream. */
+type StreamOptions = WatchOptions & { readonly wait?: string };
+
 type RequestHeaders = Readonly<Record<string, string>>;
 
 /** A change as a node sends it. If the value is not UTF-8, `base64` replaces `value`. */
@@ -66,7 +69,7 @@ export function watch(session: Session, options: WatchOptions): AsyncGenerator<C
 /** Yields changes with their values as bytes. */
 export async function* watchBytes(
   session: Session,
-  options: WatchOptions,
+  options: StreamOptions,
   requestHeaders?: RequestHeaders,
 ): AsyncGenerator<Change<Uint8Array>, void> {
   for await (const { key, value, base64, ...others } of sentChanges(
@@ -82,7 +85,7 @@ export async function* watchBytes(
 
 async function* sentChanges(
   session: Session,
-  options: WatchOptions,
+  options: StreamOptions,
   accepted: 'text' | 'bytes',
   requestHeaders?: RequestHeaders,
 ): AsyncGenerator<SentChange, void> {
@@ -134,15 +137,15 @@ async function* sentChanges(
 /** @param reached returns the last position that the watch has reached, if it has reached one. */
 function openStream(
   session: Session,
-  options: WatchOptions,
+  options: StreamOptions,
   bytes: 'base64' | undefined,
   reached: () => string | undefined,
   requestHeaders: RequestHeaders = {},
 ): Promise<LineStream<Line>> {
-  const { prefix, key, values } = options;
+  const { prefix, key, values, wait } = options;
   const after = reached();
   const initial = after === undefined ? options.initial : undefined;
-  const target = `/watch${queryOf({ prefix, key, values, bytes, after, initial })}`;
+  const target = `/watch${queryOf({ prefix, key, values, bytes, after, initial, wait })}`;
   const silentMs = (headers: ResponseHeaders): number => {
     const heartbeatMs = heartbeatMsOf(headers);
     // Before the first position, the node may be listing keys, and may pause for longer than a heartbeat.

@@ -10,6 +10,7 @@ const namesOf = (count: number): string[] => Array.from({ length: count }, (_, i
 
 describe('a command with far too many names', () => {
   const keys = namesOf(50_000);
+  const tooMany = namesOf(250_001);
   const pairs = keys.flatMap((key) => [key, '1']);
   let cluster: TestCluster;
   let local: LocalGateway;
@@ -29,13 +30,22 @@ describe('a command with far too many names', () => {
 
   const refused: Readonly<Record<string, readonly [commands: string[][], error: string]>> = {
     MSET: [[['mset', ...pairs]], 'expected at most 16384'],
-    SUNIONSTORE: [[['sunionstore', ...keys]], 'expected at most 16384'],
+    SUNIONSTORE: [[['sunionstore', ...tooMany]], 'expected at most 250000'],
     EVAL: [[['eval', 'return 1', String(keys.length), ...keys]], 'expected at most 16384'],
-    MULTI: [
-      [['multi'], ['del', ...keys.slice(0, 25_000)], ['del', ...keys.slice(25_000)], ['exec']],
+    'MULTI with MSET': [
+      [['multi'], ['mset', ...pairs.slice(0, 50_000)], ['mset', ...pairs.slice(50_000)], ['exec']],
       'at most 16384',
     ],
-    SUNION: [[['sunion', ...namesOf(250_001)]], 'expected at most 250000'],
+    'MULTI with DEL': [
+      [['multi'], ['del', ...tooMany.slice(0, 125_000)], ['del', ...tooMany.slice(125_000)], ['exec']],
+      'at most 250000',
+    ],
+    ...Object.fromEntries(
+      ['SUNION', 'MGET', 'EXISTS', 'DEL', 'UNLINK'].map((name) => [
+        name,
+        [[[name, ...tooMany]], 'expected at most 250000'],
+      ]),
+    ),
     BLPOP: [[['blpop', ...keys, '0']], 'at most 10000 keys'],
     XREAD: [[['xread', 'block', '0', 'streams', ...keys, ...keys.map(() => '$')]], 'at most 10000 keys'],
     SUBSCRIBE: [[['subscribe', ...namesOf(100_001)]], 'at most 100000: send several'],

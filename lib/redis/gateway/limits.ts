@@ -33,7 +33,7 @@ export const GATEWAY_LIMITS = {
   memoryBytes: 256 * MIB,
   /** The maximum total size of the collection pages that one transaction reads. */
   readPageBytesMax: 128 * MIB,
-  /** The maximum number of keys that a single command may read, if the read need not be atomic. */
+  /** The most keys that a transaction without a script may read or delete. */
   bulkKeysMax: 250_000,
   cursorsMax: 10_000,
   script: { lua: { stepsMax: 10_000_000, memoryMib: 64 }, msMax: 1_000 },

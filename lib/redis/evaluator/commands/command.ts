@@ -10,9 +10,7 @@ export type CommandFlag =
   | 'write'
   /** The command runs a Lua script, which may access keys that are not among the command's arguments. */
   | 'script_runner'
-  /**
-   * Outside a transaction, the command may be split into several commands, each with a subset of its keys.
-   */
+  /** The command reads no page, and its reply is the sum or the concatenation of its replies for each key. */
   | 'divisible'
   /** Outside MULTI and Lua, the command blocks until data is available. */
   | 'blocking'
@@ -58,6 +56,8 @@ export interface DataCommand extends CommandSpec {
    * numbers.
    */
   readonly readsOneValue?: true;
+  /** True for a write that gives at most one key a value, however many it reads or deletes. */
+  readonly storesOneKeyAtMost?: true;
   /** Translates the command into blind writes. Returns undefined if these arguments need a read. */
   readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
   /**

@@ -30,8 +30,9 @@ const EXPIRE_CONDITIONS: Readonly<Record<string, (oldMs: number, newMs: number) 
 
 const DELETE: DataCommand = {
   arity: -2,
-  flags: ['write', 'divisible'],
+  flags: WRITE,
   keys: ALL_KEYS,
+  storesOneKeyAtMost: true,
   run(view, keys) {
     view.prepareDeletes(keys);
     return keys.filter((key) => view.delete(key)).length;

@@ -122,6 +122,7 @@ function storing(combine: Combine): DataCommand {
     arity: -3,
     flags: WRITE,
     keys: ALL_KEYS,
+    storesOneKeyAtMost: true,
     run(view, [destination, ...keys]) {
       const names = combined(view, keys, combine);
       view.replaceMembers(destination, 'set', new Map(names.map((name) => [name, true])));

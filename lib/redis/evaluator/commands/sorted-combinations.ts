@@ -79,6 +79,7 @@ function storing(combine: Combine, options: readonly Option[]): DataCommand {
     flags: WRITE,
     keys: ([destination, ...args]) => [destination!, ...countedKeys(args)],
     fixedKeys: ONE_KEY,
+    storesOneKeyAtMost: true,
     run: (view, [destination, ...args], name) =>
       storeScored(view, destination, combine(parseQuery(view, args, name, options))),
   };

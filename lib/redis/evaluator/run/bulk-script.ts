@@ -8,7 +8,9 @@ import type { Bytes } from '../resp/reply.ts';
 import { hasNotGrown } from '../view/size-limit.ts';
 import type { Rows } from '../view/view.ts';
 import type { Evaluation } from './evaluate.ts';
-import { keyPartsOf } from './key-parts.ts';
+import { type BulkKeys, keyPartsOf } from './key-parts.ts';
+
+export type BulkEvaluation = Evaluation & { readonly bulk: BulkKeys };
 
 interface KeySources {
   /** All rows that were available to the script, including those fetched while it ran. */
@@ -36,7 +38,11 @@ export function fitsBatch(evaluation: Evaluation, batchKeysMax: number): boolean
 }
 
 /** Keeps the guarded keys in `reads` and `writes`, and moves the others to `bulk`. */
-export function divideBulk(evaluation: Evaluation, sources: KeySources, batchKeysMax: number): Evaluation {
+export function divideBulk(
+  evaluation: Evaluation,
+  sources: KeySources,
+  batchKeysMax: number,
+): BulkEvaluation {
   const { reads, writes, removals, isIncomplete } = evaluation;
   const { items } = sources;
   const guarded = guardedKeys(evaluation, sources, roomForKeys(evaluation, batchKeysMax));

@@ -135,7 +135,7 @@ export function evaluate(
   let replyBytes = 0;
   const noteReply = (bytes: number): void => {
     replyBytes += bytes;
-    checkReplyBytes(view, replyBytes);
+    checkReplyBytes(view.bounds, replyBytes);
     afterCommand?.();
   };
   try {

@@ -54,15 +54,33 @@ export function keyPartsOf(
       const isForced = change === 'forced-delete';
       // A key that the script found missing has no row to delete.
       const isDeleted = change === 'delete' || (isForced && dependency === undefined);
-      for (let start = 0; start < alike.length; start += COMMAND_LIMITS.partKeys) {
-        const slice = alike.slice(start, start + COMMAND_LIMITS.partKeys);
-        parts.push({ dependency, isDeleted, isForced, json: JSON.stringify(slice.map(withPosition)) });
-      }
+      parts.push(...inParts({ dependency, isDeleted, isForced }, alike.map(withPosition)));
     }
   }
   return parts;
 }
 
+/** Returns the parts that delete the `existing` keys in any version, and check that the others are missing. */
+export function deletePartsOf(existing: readonly Bytes[], missing: readonly Bytes[]): KeyPart[] {
+  const kind = { dependency: 'existence', isForced: false } as const;
+  return [
+    ...inParts(
+      { ...kind, isDeleted: true },
+      existing.map((key) => [key, '*']),
+    ),
+    ...inParts(
+      { ...kind, isDeleted: false },
+      missing.map((key) => [key]),
+    ),
+  ];
+}
+
 export function keysIn({ json }: KeyPart): KeyAtPosition[] {
   return JSON.parse(json) as KeyAtPosition[];
+}
+
+function* inParts(kind: Omit<KeyPart, 'json'>, keys: readonly KeyAtPosition[]): Generator<KeyPart, void> {
+  for (let start = 0; start < keys.length; start += COMMAND_LIMITS.partKeys) {
+    yield { ...kind, json: JSON.stringify(keys.slice(start, start + COMMAND_LIMITS.partKeys)) };
+  }
 }

@@ -55,7 +55,7 @@ export function checkBounds(
 }
 
 /** @throws SplitAndRetry if the replies exceed their size limit. */
-export function checkReplyBytes({ bounds }: Bounded, replyBytes: number): void {
+export function checkReplyBytes(bounds: Bounds, replyBytes: number): void {
   if (replyBytes <= bounds.replyBytesMax) return;
   throw new SplitAndRetry(`ERR the replies have more than ${bounds.replyBytesMax} bytes`);
 }

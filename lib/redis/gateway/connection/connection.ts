@@ -336,7 +336,6 @@ export class Connection implements ConnectionControl, MemoryConsumer {
       return;
     }
     this.#rowBytes = 0;
-    session.replyBytes = 0;
     this.#send(replies);
     this.#releaseMessages();
     this.#count(commands, replies, clock.monotonicMs() - startMs);

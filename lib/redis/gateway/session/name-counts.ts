@@ -25,13 +25,14 @@ export function checkNamedKeys(
   let argumentCount = 0;
   for (const argv of commands) argumentCount += argv.length;
   if (argumentCount <= NAMED_KEYS_MAX) return;
-  const { flags } = dataCommandOf(commands[0]!);
-  const isLoneRead = commands.length === 1 && !flags.includes('write') && !flags.includes('script_runner');
-  const [namedMax, keysMax] = isLoneRead
-    ? [GATEWAY_LIMITS.bulkKeysMax, GATEWAY_LIMITS.bulkKeysMax]
-    : [NAMED_KEYS_MAX, LIMITS.batchOperationsMax];
-  const keys = commands.values().flatMap((argv) => keysOf(dataCommandOf(argv), argv));
-  if (!hasMoreDistinct(keys, namedMax)) return;
+  const keysIn = (some: readonly Argv[]): Iterable<string> =>
+    some.values().flatMap((argv) => keysOf(dataCommandOf(argv), argv));
+  const { bulkKeysMax } = GATEWAY_LIMITS;
+  let [namedMax, keysMax]: [number, number] = [NAMED_KEYS_MAX, LIMITS.batchOperationsMax];
+  if (!hasMoreDistinct(keysIn(commands.filter(mayStoreEachKey)), namedMax)) {
+    if (argumentCount <= bulkKeysMax || !hasMoreDistinct(keysIn(commands), bulkKeysMax)) return;
+    [namedMax, keysMax] = [bulkKeysMax, bulkKeysMax];
+  }
   const message = `ERR nothing was written: got more than ${namedMax} keys at once, expected at most ${keysMax}`;
   const warning = isDivisible ? undefined : limitWarning(commands, message);
   if (warning !== undefined) warn(warning);
@@ -54,6 +55,11 @@ export function checkChannelNames(kind: SubscriptionKind, names: Argv): void {
   throw new ReplyError(
     `ERR got ${names.length} ${noun} at once, expected at most ${countMax}: send several commands`,
   );
+}
+
+function mayStoreEachKey(argv: Argv): boolean {
+  const { flags, storesOneKeyAtMost = false } = dataCommandOf(argv);
+  return flags.includes('script_runner') || (flags.includes('write') && !storesOneKeyAtMost);
 }
 
 function hasMoreDistinct(names: Iterable<string>, countMax: number): boolean {

@@ -159,8 +159,6 @@ export class Session {
   /** The keys outside the selected database are qualified. */
   watched = new Map<Bytes, Watch>();
   watchedBytes = 0;
-  /** The size of the reply that the running command has put together so far. */
-  replyBytes = 0;
   multi: Multi | undefined;
 
   constructor(context: GatewayContext, id: number, caller: Caller, connection: ConnectionControl) {
@@ -204,7 +202,7 @@ export class Session {
 
   get heldBytes(): number {
     const nameBytes = this.name.length + this.library.name.length + this.library.version.length;
-    const ownBytes = this.watchedBytes + this.replyBytes + nameBytes + this.subscriber.heldBytes;
+    const ownBytes = this.watchedBytes + nameBytes + this.subscriber.heldBytes;
     return (this.multi?.bytes ?? 0) + ownBytes;
   }
 

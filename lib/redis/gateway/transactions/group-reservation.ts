@@ -4,7 +4,7 @@
  * lib/write/reservations/README.md explains the protocol.
  */
 import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/gateway-client.ts';
-import { type CallOptions, PreconditionFailed } from '../../../client/index.ts';
+import { type CallOptions, PreconditionFailed, isShiplogError } from '../../../client/index.ts';
 import type { Clock, Timer } from '../../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
@@ -20,7 +20,7 @@ export interface GroupReservationOptions {
   readonly database: Database;
   readonly call: CallOptions;
   /** Whether the group may reserve keys. */
-  readonly isWanted: boolean;
+  readonly isWanted: () => boolean;
   readonly terms: () => BatchTerms;
 }
 
@@ -55,7 +55,7 @@ export class GroupReservation {
 
   /** Locks the keys within this gateway. Returns a promise if it has to wait for another group. */
   claim(storedKeys: readonly string[]): Promise<unknown> | undefined {
-    if (!this.#options.isWanted) return undefined;
+    if (!this.#options.isWanted()) return undefined;
     const { claims } = this.#options.database.cluster;
     const further = (): string[] => storedKeys.filter((key) => !this.#claims.has(key));
     if (claims.hasAny(further())) this.giveBack();
@@ -70,7 +70,7 @@ export class GroupReservation {
     const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isRoot(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
-    await this.#send(operations, isWanted && items.size > 0 ? reservationLengthFor(workedMs) : undefined);
+    await this.#send(operations, isWanted() && items.size > 0 ? reservationLengthFor(workedMs) : undefined);
   }
 
   /**
@@ -84,7 +84,7 @@ export class GroupReservation {
     const isHeld = (key: Bytes): boolean =>
       items.has(key) && (declared.has(key) || writes.get(key) !== undefined);
     const keys = writes.size === 0 ? [] : [...reads.keys().filter(isHeld)];
-    if (!isWanted || keys.length === 0 || this.#renewal !== undefined) return true;
+    if (!isWanted() || keys.length === 0 || this.#renewal !== undefined) return true;
     const checks = keys.slice(0, HELD_KEYS_MAX).map((key): Operation => {
       const check = database.layout.storedKey(key);
       const item = items.get(key);
@@ -115,9 +115,10 @@ export class GroupReservation {
         ? { check: database.layout.storedKey(key), ifMatch: item.position }
         : [],
     );
-    if (!isWanted || checks.length === 0) return;
+    if (!isWanted() || checks.length === 0) return;
     await this.send(checks, rows).catch((error: unknown) => {
-      if (!(error instanceof PreconditionFailed)) throw error;
+      // A token that only reads may not reserve keys.
+      if (!(error instanceof PreconditionFailed) && !isShiplogError(error, 'scope-required')) throw error;
     });
   }
 

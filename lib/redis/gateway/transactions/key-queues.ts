@@ -126,11 +126,18 @@ export class KeyQueues<Pending extends QueuedTransaction> {
 
   /** Returns the waiting transactions that share a key with any of these running transactions. */
   waitingBehind(running: readonly Pending[]): Pending[] {
-    const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
-    const entries = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
-    return [...entries].filter(
-      (entry): entry is Pending => !entry.isRunning && !(entry instanceof Placeholder),
-    );
+    const waiting = new Set<Pending>();
+    const visited = new Set<readonly unknown[]>();
+    for (const { queueKeys } of running) {
+      for (const key of queueKeys) {
+        const queue = this.#queues.get(key);
+        if (queue === undefined || queue.length === 1 || visited.has(queue)) continue;
+        visited.add(queue);
+        for (const entry of queue)
+          if (!entry.isRunning && !(entry instanceof Placeholder)) waiting.add(entry);
+      }
+    }
+    return [...waiting];
   }
 
   #grow(running: readonly Pending[], candidates: Pending[]): Pending[] {

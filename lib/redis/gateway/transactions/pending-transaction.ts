@@ -1,4 +1,5 @@
 import { assert } from '../../../base/errors.ts';
+import { LIMITS } from '../../../base/limits.ts';
 import { OutcomeUnknown } from '../../../client/index.ts';
 import type { Caller } from '../caller.ts';
 import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
@@ -85,8 +86,13 @@ export class PendingTransaction implements QueuedTransaction {
     this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefixedKey(key)) : [];
     this.mayWriteAnyKey = commands.some((argv, index) => mayWriteAnyKey(definitions[index]!, argv));
     this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
-    const mayBeBlind = this.mayWrite && !watched?.size && this.recorder === undefined;
+    const mayBeBlind = this.mayWrite && !watched?.size && this.recorder === undefined && !this.exceedsBatch;
     this.blindWrites = mayBeBlind ? blindWritesOf(commands, layout) : undefined;
+  }
+
+  /** True if the transaction names more keys than one batch takes, so that only the gateway can run it. */
+  get exceedsBatch(): boolean {
+    return this.keys.length > LIMITS.batchOperationsMax;
   }
 
   /** True if the transaction has a PUBLISH command. Calls from within scripts don't count. */

@@ -118,6 +118,7 @@ export class ReadSet {
   }
 
   get isForLongScript(): boolean {
+    if (!this.#transactions.some((pending) => pending.hasScript)) return false;
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
     const readsMuch = this.pages.bytes > SHORT_SCRIPT_BYTES || this.#unreadMax > LIMITS.readKeysMax;
     return growsSlowly || readsMuch || this.#hasManyScripts || this.#scriptBatchKeys !== undefined;
@@ -129,19 +130,14 @@ export class ReadSet {
   }
 
   /** Only a lone, indivisible transaction may read and commit in several requests. Others are split. */
-  get #allowsParts(): boolean {
+  get allowsParts(): boolean {
     return this.#transactions.length === 1 && this.#transactions[0]!.transaction.isDivisible !== true;
   }
 
-  /**
-   * True if a single read-only command, such as SUNION, has too many keys to verify in one request. The check
-   * is then skipped, so the command may not see a snapshot.
-   */
-  get isBulkRead(): boolean {
-    if (this.#keys.size <= LIMITS.batchOperationsMax || this.#transactions.length > 1) return false;
-    const { mayWrite, hasScript, transaction } = this.#transactions[0]!;
-    const isLone = transaction.commands.length === 1 && transaction.watched === undefined;
-    return isLone && !mayWrite && !hasScript && transaction.isDivisible !== true;
+  /** The most keys that the main thread may read. A script's thread reads any further ones. */
+  get #keysMax(): number {
+    if (!this.allowsParts) return LIMITS.readKeysMax;
+    return this.#transactions[0]!.hasScript ? LIMITS.batchOperationsMax : GATEWAY_LIMITS.bulkKeysMax;
   }
 
   /**
@@ -152,14 +148,13 @@ export class ReadSet {
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
     this.#hasFetched = false;
-    const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
+    const keysMax = this.#keysMax;
     // The later a key is read, the less likely a conflict. So read first the keys that are only deleted.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
-    const kept = await this.#read(this.#keys, {
-      needsValues: this.#needsValues,
-      keysMax: this.isBulkRead ? GATEWAY_LIMITS.bulkKeysMax : keysMax,
-    });
+    // The commit of a write verifies its rows, so only a read needs a snapshot.
+    const needsSnapshot = !this.#transactions[0]!.mayWrite;
+    const kept = await this.#read(this.#keys, { needsValues: this.#needsValues, needsSnapshot, keysMax });
     const rows = {
       ...kept,
       listings: this.#listings,
@@ -221,7 +216,7 @@ export class ReadSet {
   optionsForLongScript(): EvaluationOptions {
     this.#hasFetched = false;
     const options = { fetch: this.#fetch, waitsMax: this.#waitsMax };
-    if (!this.#allowsParts) return { ...options, bounds: { ...WIDEST_BOUNDS, keysMax: LIMITS.readKeysMax } };
+    if (!this.allowsParts) return { ...options, bounds: { ...WIDEST_BOUNDS, keysMax: LIMITS.readKeysMax } };
     const bulk = {
       id: (this.#bulkId ??= randomId(this.#random)),
       batchKeysMax: this.#scriptBatchKeys ?? LIMITS.batchOperationsMax,
@@ -292,7 +287,7 @@ export class ReadSet {
   }
 
   #read(keys: ReadonlySet<Bytes>, request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
-    return this.#readKeys([...keys], { ...request, hold: this.#hold });
+    return this.#readKeys([...keys], { ...request, hold: this.#hold, noteProgress: this.#noteProgress });
   }
 
   async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {

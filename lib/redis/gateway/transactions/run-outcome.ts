@@ -20,3 +20,8 @@ export function failureOf(error: unknown): RunFailure {
     error,
   };
 }
+
+export function tooManyConflicts(attemptCount: number): RunFailure {
+  const cause = `the keys changed during each of ${attemptCount} attempts`;
+  return failureOf(new SplitAndRetry(`TRYAGAIN nothing was written: ${cause}`));
+}

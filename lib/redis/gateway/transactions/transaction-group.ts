@@ -6,6 +6,7 @@ import { brokenOff, optionsUntil } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { RECORDER } from '../store/write-recorder.ts';
 import { runBlindly } from './blind-run.ts';
+import { runBulkDelete } from './bulk-delete.ts';
 import type { GroupDependencies } from './group-dependencies.ts';
 import { pauseIn, workOf } from './large-work.ts';
 import { type Contention, OptimisticRun } from './optimistic-run.ts';
@@ -126,6 +127,11 @@ export class TransactionGroup {
         return this.#runRecorded(transactions[0]!, contention);
       case 'blind':
         return runBlindly(transactions, dependencies, this.#options);
+      case 'bulk-delete':
+        return runBulkDelete(transactions[0]!, dependencies, this.#options, () => {
+          transactions[0]!.caller.noteProgress();
+          contention.noteProgress?.();
+        });
       case 'near-cache':
         return new OptimisticRun(transactions, dependencies, this.#options, ONLY_READS).run();
       case 'primary':

@@ -25,6 +25,8 @@ import { SEED_COUNT } from '../../evaluator/view/view.ts';
 const SHARED_BATCH_BYTES = MIB / 4;
 /** Limits how many unrelated transactions share a batch, because a conflict on one makes all of them retry. */
 const UNRELATED_MAX = 32;
+/** A group reports progress after each request, but finding its followers takes a lookup for each of its keys. */
+const PROGRESS_INTERVAL_MS = 100;
 
 export class TransactionQueue {
   readonly #dependencies: GroupDependencies;
@@ -182,8 +184,12 @@ export class TransactionQueue {
       transactions.push(...followers);
       return followers;
     };
+    const { clock } = this.#dependencies;
+    let notedMs = -Infinity;
     const noteProgress = (): void => {
+      if (clock.monotonicMs() - notedMs < PROGRESS_INTERVAL_MS) return;
       for (const { caller } of this.#keyQueues.waitingBehind(transactions)) caller.noteProgress();
+      notedMs = clock.monotonicMs();
     };
     const group = new TransactionGroup(transactions, this.#dependencies, { admit, noteProgress });
     for (const pending of transactions) this.#running.set(pending, group);
