@@ -1,6 +1,6 @@
 /** The bounds of the option `evict`, and their use as `GET /status` shows it. */
 import { readableBytes } from '../base/readable-units.ts';
-import { isGatewaySetting } from './gateway-setting.ts';
+import { SITE_MARK_SUFFIX, isGatewaySetting } from './gateway-setting.ts';
 import { LOCK_PREFIX } from './lock-prefix.ts';
 
 export interface EvictionBound {
@@ -32,7 +32,7 @@ export function isEvictable(
   key: string,
   ttlMs: number | undefined,
 ): boolean {
-  if (key.startsWith(LOCK_PREFIX) || isGatewaySetting(key)) return false;
+  if (key.startsWith(LOCK_PREFIX) || isGatewaySetting(key) || key.endsWith(SITE_MARK_SUFFIX)) return false;
   return ttlMs === undefined ? evictsAll : ttlMs > sparedTtlMs;
 }
 

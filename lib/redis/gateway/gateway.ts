@@ -40,6 +40,7 @@ import { Databases } from './store/databases.ts';
 import { KeyScans } from './store/key-scans.ts';
 import { PageCache } from './store/page-cache.ts';
 import { ScanCursors } from './store/scan-cursors.ts';
+import { SiteMarks } from './store/site-marks.ts';
 import { CommandClock } from '../evaluator/run/command-clock.ts';
 import type { GroupDependencies } from './transactions/group-dependencies.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
@@ -146,6 +147,11 @@ export class Gateway {
     await cluster.read((client) => client.getBytes(layout.prefix, { timeout: '3s' }));
     await cluster.checkRelease();
     await cluster.nowMs();
+  }
+
+  /** Protects this site's keys from the flushes of others. Resolves after the first attempt, and never rejects. */
+  markSite(): Promise<void> {
+    return this.#dependencies.siteMarks.keepOwn();
   }
 
   /** Starts answering other gateways, so that their PUBSUB and CLIENT LIST include this gateway's clients. */
@@ -308,6 +314,7 @@ export class Gateway {
       timeoutMs,
       databases,
       cursors,
+      siteMarks: new SiteMarks(prefix, { cluster, clock, warn, closed }),
       queue,
       registrations,
       followedCalls,

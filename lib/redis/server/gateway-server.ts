@@ -9,7 +9,7 @@ import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credenti
 import { createMetricsServer } from '../../env/observe/metrics-server.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { Gateway, type GatewayOptions, type GatewaySettings } from '../gateway/gateway.ts';
-import { flushesOther } from '../gateway/store/databases.ts';
+import { outerSitesOf } from '../gateway/store/site-marks.ts';
 import { isMisconfiguration } from '../gateway/store/misconfiguration.ts';
 import { gatewayMetrics } from './gateway-metrics.ts';
 import {
@@ -90,16 +90,18 @@ export class GatewayServer {
       const need = host === undefined ? undefined : missingProtection(host, options);
       if (need !== undefined) throw new ShiplogError('bad-flag', `a gateway on ${host} needs ${need}`);
     }
-    if (flushesOther(GATEWAY_DEFAULTS.prefix, options.prefix)) {
+    if (outerSitesOf(options.prefix).includes(GATEWAY_DEFAULTS.prefix)) {
       throw new ShiplogError(
         'bad-flag',
-        `FLUSHALL on a gateway with the default prefix would delete the keys under --prefix ${options.prefix}: ` +
+        `a gateway with the default prefix would take the keys under --prefix ${options.prefix} for its own: ` +
           `choose a prefix outside ${GATEWAY_DEFAULTS.prefix}, and copy the site's keys to that gateway with shiplog export`,
       );
     }
     const server = new GatewayServer(context, gatewayOptions);
     try {
-      await server.#tryCluster();
+      const isUsable = await server.#tryCluster();
+      const marking = server.#gateway.markSite();
+      if (isUsable) await marking;
       for (const address of addresses) {
         if ('localhostPort' in address) await server.#serveLocalhost(address, options);
         else await server.#serveRedis(address, options);
@@ -160,9 +162,11 @@ export class GatewayServer {
     });
   }
 
-  async #tryCluster(): Promise<void> {
+  /** Returns false if the cluster is away. */
+  async #tryCluster(): Promise<boolean> {
     try {
       await this.#gateway.tryCluster();
+      return true;
     } catch (error) {
       if (isShiplogError(error, 'prefix-required')) {
         const message = `${error.message}; pass a --prefix that the token covers`;
@@ -170,6 +174,7 @@ export class GatewayServer {
       }
       if (stopsStart(error)) throw error;
       this.#gateway.warn(`the cluster can't be used yet: ${messageOf(error)}`);
+      return false;
     }
   }
 

@@ -62,11 +62,11 @@ describe('the start of a gateway', () => {
     expect(outcome).to.include('--prefix');
   });
 
-  it('fails with a prefix whose keys FLUSHALL of a default gateway would delete, and with no other', async () => {
+  it('fails with a prefix among the keys of a default gateway, and with no other', async () => {
     const node = createServer((_request, response) => response.writeHead(403).end());
     const url = `http://${await addressOf(node)}`;
     for (const prefix of ['redis/42/', 'redis/0/shop/', 'redis/1023/', 'redis/4', 'redis/cursors/']) {
-      expect(await outcomeOf(url, prefix), prefix).to.include('FLUSHALL');
+      expect(await outcomeOf(url, prefix), prefix).to.include('choose a prefix outside redis/');
     }
     // These get as far as the node's refusal.
     for (const prefix of ['redis/', 'redis/1024/', 'redis/007/', 'redis/shop/', 'shop/42/']) {

@@ -85,9 +85,12 @@ async function noteBreak({ context: { cluster, warn } }: Session, note: FlushNot
 }
 
 async function* batchesOf(session: Session, prefixes: readonly string[]): AsyncGenerator<DeleteBatch, void> {
+  const { context, caller } = session;
   for (const prefix of prefixes) {
     for await (const { keys, position, isLast } of pagesUnder(session, prefix)) {
-      const deletes = keys.map(({ key }) => ({ del: key }));
+      const names = keys.map(({ key }) => key);
+      const own = await caller.call('read', (options) => context.siteMarks.ownKeys(names, prefix, options));
+      const deletes = own.map((key) => ({ del: key }));
       yield { deletes, position, isLast: isLast && prefix === prefixes.at(-1) };
     }
   }

@@ -31,6 +31,7 @@ import type { Databases } from '../store/databases.ts';
 import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
 import type { ScanCursors } from '../store/scan-cursors.ts';
+import type { SiteMarks } from '../store/site-marks.ts';
 import type { Transaction, TransactionResult, Watch } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
@@ -54,6 +55,7 @@ export interface GatewayContext extends WaitQueueDependencies {
   readonly decodeCache: DecodeCache;
   readonly scoreCache?: ScoreCache;
   readonly cursors: ScanCursors;
+  readonly siteMarks: SiteMarks;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
   readonly sizeWatch: SizeWatch;

@@ -80,13 +80,6 @@ export class Databases {
   }
 }
 
-/** Returns whether FLUSHALL of a gateway with the prefix `outer` deletes the keys of one with the prefix `inner`. */
-export function flushesOther(outer: string, inner: string): boolean {
-  if (inner === outer || !inner.startsWith(outer)) return false;
-  const folder = `${inner.slice(outer.length)}0/`.split('/', 1)[0]!;
-  return isDatabaseName(folder) || folder === 'cursors';
-}
-
-function isDatabaseName(name: string): boolean {
+export function isDatabaseName(name: string): boolean {
   return /^(?:0|[1-9]\d*)$/.test(name) && Number(name) < GATEWAY_LIMITS.databaseCount;
 }
