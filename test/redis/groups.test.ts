@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import { countMembers } from '../../lib/protocol/collection-mark.ts';
-import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
 import { GatewayRig } from './gateway-rig.ts';
 import type { Wire } from './wire.ts';
 import { describeOnBothPaths } from './write-paths.ts';
@@ -77,6 +77,30 @@ describeOnBothPaths('a consumer group', (path) => {
     // Without registered waiters on the primary, the consumers poll, in no order.
     expect(path === 'primary' ? values : values.sort()).to.deep.equal(['a', 'b']);
     expect(await call('xreadgroup group other eve streams s >')).to.match(/a .* b$/);
+  });
+
+  it('marks a consumer that finds nothing as seen, once in 3 s (slow)', async () => {
+    const polls = [
+      'xreadgroup group g polling streams s >',
+      'xreadgroup group g blocking block 10 streams s >',
+      'xreadgroup group g rereading streams s 0',
+      'xautoclaim s g claiming 0 0',
+    ];
+    const poll = async (): Promise<string | undefined> => {
+      for (const line of polls) await call(line);
+      return rig.stored('s');
+    };
+    await call('xgroup create s g 0 mkstream');
+    await call('xgroup createconsumer s g absent');
+    await poll();
+    await pause(3_100);
+    expect(await call('xgroup createconsumer s g absent')).to.equal(':0');
+    expect(await poll()).to.equal(await poll());
+    const idle = (await call('xinfo consumers s g')).matchAll(/name \S+ (\w+) .*? idle :(\d+)/g);
+    expect([...idle].map(([, name, ms]) => `${name} ${Number(ms) < 3_000 ? 'seen' : 'idle'}`)).to.deep.equal([
+      'absent idle',
+      ...['blocking', 'claiming', 'polling', 'rereading'].map((name) => `${name} seen`),
+    ]);
   });
 
   it('writes nothing for a consumer that waits, or finds nothing', async () => {

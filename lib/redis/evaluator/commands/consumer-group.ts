@@ -23,6 +23,8 @@ import { type StreamId, idAt, indexAmong, indexOfId, parseId } from './stream-id
 
 /** Pending entries are read in large slices, because each slice that misses a page reruns the command. */
 const SLICE_LINES_MAX = 65_536;
+/** A consumer that finds no entries must not seem dead to a cleanup, but a write for each poll would fill the log. */
+const SEEN_INTERVAL_MS = 3_000;
 
 export class ConsumerGroup {
   readonly stream: Sequence;
@@ -83,10 +85,11 @@ export class ConsumerGroup {
     return this.#findConsumer(name).found;
   }
 
-  /** Creates the consumer if it does not exist. */
+  /** Creates the consumer if it does not exist, and otherwise renews a `seen-time` that is no longer recent. */
   join(name: Bytes, nowMs: number): void {
-    if (this.consumer(name) !== undefined) return;
-    this.setConsumer({ name, seenMs: nowMs, activeMs: -1, pendingCount: 0, lowestId: '0-0' });
+    const known = this.consumer(name);
+    if (known !== undefined && nowMs - known.seenMs < SEEN_INTERVAL_MS) return;
+    this.setConsumer({ name, activeMs: -1, pendingCount: 0, lowestId: '0-0', ...known, seenMs: nowMs });
   }
 
   /** Updates a consumer's `seen-time`, and also its `active-time` if `isActive` is set. */

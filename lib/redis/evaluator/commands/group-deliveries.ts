@@ -1,8 +1,4 @@
-/**
- * The commands with which consumers read, acknowledge and claim stream entries. A command that finds no
- * entries does not even update the consumer's `seen-time`, so that idle consumers don't fill the log with
- * writes.
- */
+/** The commands with which consumers read, acknowledge and claim stream entries. */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Argv } from '../resp/argv.ts';
 import type { PendingEntry } from '../stored/group-format.ts';
