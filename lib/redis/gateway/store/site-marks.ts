@@ -51,10 +51,11 @@ export class SiteMarks {
     } catch (error) {
       // The circuit breakers log outages.
       if (!isForbidden(error)) pauseMs = RETRY_MS;
-      else
+      else {
         warn(
           `nothing keeps another site's flush from deleting the keys under ${this.#prefix}: ${messageOf(error)}`,
         );
+      }
     }
     setPauseTimer(clock, pauseMs, () => void this.keepOwn());
   }

@@ -133,8 +133,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
         const queue = this.#queues.get(key);
         if (queue === undefined || queue.length === 1 || visited.has(queue)) continue;
         visited.add(queue);
-        for (const entry of queue)
+        for (const entry of queue) {
           if (!entry.isRunning && !(entry instanceof Placeholder)) waiting.add(entry);
+        }
       }
     }
     return [...waiting];
