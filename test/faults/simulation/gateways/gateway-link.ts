@@ -60,17 +60,26 @@ export class GatewayLink {
     return this.#send(redisCall(body, terms));
   }
 
-  versions(keys: readonly string[]): Promise<readonly Entry[]> {
-    return this.entriesBytes(keys);
-  }
-
   setAlone(key: string, value: string | Uint8Array, ttl: string | undefined): Promise<BatchWritten> {
     return this.batchOnTerms([{ set: key, value, ttl }], { mayFill: true });
   }
 
-  entriesBytes(keys: readonly string[]): Promise<readonly Entry[]> {
+  entriesAt(
+    keys: readonly string[],
+  ): Promise<{ readonly position: string; readonly entries: readonly Entry[] }> {
     const call = getManyBytes(keys);
-    return this.#send({ ...call, headers: { ...call.headers, [SEES_FILLS_HEADER]: 'true' } });
+    return this.#send({
+      ...call,
+      headers: { ...call.headers, [SEES_FILLS_HEADER]: 'true' },
+      read: (body, headers) => ({
+        position: (JSON.parse(Buffer.from(body).toString()) as { position: string }).position,
+        entries: call.read(body, headers),
+      }),
+    });
+  }
+
+  async entriesBytes(keys: readonly string[]): Promise<readonly Entry[]> {
+    return (await this.entriesAt(keys)).entries;
   }
 
   async entryBytes(key: string): Promise<Entry> {
