@@ -70,9 +70,9 @@ export async function untilBackupShown(
   request: WaitingRequest,
   node: ReadingNode & Pick<NodeApi, 'fills'>,
   prefix: string,
+  parameters: Freshness,
 ): Promise<void> {
-  const { parameters } = request.head;
-  await untilPrefixShown(request, node, prefix);
+  await untilPrefixShown(request, node, prefix, parameters);
   if (mustBeCurrent(node, parameters) && node.step.mayBeDeposed) {
     await untilPrefixShown(request, node, prefix, { ...parameters, level: 'step' });
   }

@@ -33,11 +33,12 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   const { node, streams } = options;
   ctx.set(DATA_HEADERS);
   const request = stampedRequestOf(ctx, node);
-  const { query } = request.head;
+  // Reading `parameters` refuses an unknown one, which comes before any fault of a value.
+  const { query, parameters } = request.head;
   const prefix = query.get('prefix') ?? '';
   // An export has no progress lines, so only the parameter's form matters.
   query.flag(PROGRESS_PARAMETER);
-  await untilBackupShown(request, node, prefix);
+  await untilBackupShown(request, node, prefix, parameters);
   ctx.set('Content-Type', NDJSON_TYPE);
   if (ctx.method === 'HEAD') {
     verifyStep(request, node);

@@ -42,7 +42,7 @@ async function serveSnapshot(ctx: HttpContext, options: RouteOptions): Promise<v
   const { node } = options;
   const request = stampedRequestOf(ctx, node);
   const freshness = request.head.parameters;
-  await untilBackupShown(request, node, '');
+  await untilBackupShown(request, node, '', freshness);
   verifyStep(request, node);
   // With `read=step`, the snapshot must hold every acknowledged write.
   const min = freshness.level === 'step' ? node.reads.visiblePosition() : freshness.min;
