@@ -133,7 +133,8 @@ describe('a plain read', () => {
 
     /** Resolves with the number that a backup would hold, or with the text of the refusal. */
     function backingUp(machine: Machine, headers = {}): Promise<number | string> {
-      const shown = untilBackupShown(requestOf('GET', '/export', headers), machine.node, '');
+      const request = requestOf('GET', '/export', headers);
+      const shown = untilBackupShown(request, machine.node, '', request.head.parameters);
       return shown.then(() => Number(machine.get('price')), String);
     }
 
