@@ -170,6 +170,7 @@ describe('a command with more keys than one request takes', () => {
       writing = other.call('mset', 'first', 'new', 'k1', 'new');
     });
     expect([reply, await writing]).to.deep.equal([':2\r\n', '+OK']);
+    expect(link.requests.filter((request) => request.includes('"attempt":2'))).to.have.length(0);
     expect(await other.call('mget', 'first', 'k1', 'last')).to.equal('*3 $3 new $3 new $-1');
   });
 

@@ -1,7 +1,7 @@
 /**
  * Runs a DEL of more keys than one batch takes, atomically and without reading them. It stages each delete on the
- * condition that the key exists. The primary locks the keys and names the missing ones, which a second attempt
- * only checks.
+ * condition that the key exists. The primary locks the keys and names the missing ones, which gives the reply. If the
+ * commit fails, the next attempt only checks those.
  */
 import { type CallOptions, PreconditionFailed } from '../../../client/index.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -22,8 +22,10 @@ export async function runBulkDelete(
   noteProgress: () => void,
 ): Promise<RunOutcome> {
   const missing = new Set<Bytes>();
-  const onChanged = (keys: readonly Bytes[]): void => {
+  const onChanged = (keys: readonly Bytes[]): boolean => {
+    const hasNewKey = keys.some((key) => missing.has(key));
     for (const key of keys) if (!missing.delete(key)) missing.add(key);
+    return hasNewKey;
   };
   const commit = new BulkCommit({ pending, dependencies, call, noteProgress, onChanged });
   try {
@@ -41,7 +43,7 @@ export async function runBulkDelete(
           if (!(error instanceof PreconditionFailed)) throw error;
         });
       if (isDone !== true) continue;
-      pending.result.resolve([existing.length]);
+      pending.result.resolve([pending.keys.length - missing.size]);
       return 'done';
     }
     return tooManyConflicts(GATEWAY_LIMITS.lockedAttemptsMax);

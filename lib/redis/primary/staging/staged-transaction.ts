@@ -29,7 +29,7 @@ export class StagedTransaction implements KeyLocks {
    * from before the lock may still change the key.
    */
   readonly #lockedLsns = new Map<string, number | null | undefined>();
-  /** The current attempt's parts, except those with a changed key. */
+  /** The current attempt's parts, except those that a changed key has voided. */
   readonly #parts = new Map<number, Part>();
   #attempt = 0;
   #lockBytes = 0;
@@ -53,7 +53,8 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Keeps a part's deletes, unless one of its keys has changed. The caller must have locked the keys.
+   * Keeps a part's deletes, unless one of its keys has changed. A key that is to be deleted and is missing already does
+   * not void its part, so that a DEL needs no second attempt. The caller must have locked the keys.
    * @returns the indexes of the operations whose keys have changed.
    */
   addPart(
@@ -75,7 +76,9 @@ export class StagedTransaction implements KeyLocks {
     }
     if (attempt > this.#attempt) this.#beginAttempt(attempt);
     // A part may arrive twice, or after the next attempt has begun.
-    if (changed.length === 0 && attempt === this.#attempt && !this.#parts.has(part)) {
+    const isDone = (index: number): boolean =>
+      operations[index]!.operation.kind === 'delete' && versions[index] === undefined;
+    if (changed.every(isDone) && attempt === this.#attempt && !this.#parts.has(part)) {
       const payload = encodeOperations(deletes);
       this.#parts.set(part, { payload, operationCount: deletes.length, freedBytes });
       this.#partBytes += payload.length + ENTRY_BYTES;
