@@ -67,7 +67,12 @@ export class SiteMarks {
     options: CallOptions,
   ): Promise<readonly string[]> {
     const innerSitesOf = (key: string): string[] => sitesFitting(key, this.#prefix.length + 1);
-    const candidates = [...new Set(keys.flatMap(innerSitesOf))];
+    const candidates = new Set(innerSitesOf(flushedPrefix));
+    for (const key of keys) {
+      // Most keys have no slash of their own, and so fit the same sites as the prefix.
+      if (!key.includes('/', flushedPrefix.length) && !key.endsWith(SITE_MARK_SUFFIX)) continue;
+      for (const prefix of innerSitesOf(key)) candidates.add(prefix);
+    }
     const { inside = [], outside = [] } = Object.groupBy(candidates, (prefix) =>
       prefix.startsWith(flushedPrefix) ? 'inside' : 'outside',
     );
