@@ -8,7 +8,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { scanFile } from './scan/file-scan.ts';
 import { readAppliedRecord } from './schema.ts';
 import { assertSchema } from './schema-check.ts';
-import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
+import { keepFewPages, openUnchecked } from './sqlite-connection.ts';
 import type { AppliedRecord } from './applied-record.ts';
 import type { FileCheck } from './store-calls.ts';
 
@@ -46,12 +46,7 @@ export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecor
 function check(database: Database, path: string, depth: FileCheck): AppliedRecord {
   assertSchema(database, path);
   if (depth === 'schema') return readAppliedRecord(database);
-  if (depth === 'pages') {
-    keepFewPages(database);
-    // The risk of a disk error is small here: the file was just written, so nearly all of it is in the page
-    // cache.
-    mapBeginning(database);
-  }
+  if (depth === 'pages') keepFewPages(database);
   const verdict = database.pragma(depth === 'all' ? 'integrity_check(1)' : 'quick_check(1)', {
     simple: true,
   }) as string;

@@ -5,15 +5,20 @@ import { FOREIGN_LOCK_REMEDY } from '../table/foreign-lock.ts';
 import { DamagedTableError, isDamage } from '../table/table-damage.ts';
 import { errorOf } from './store-thread.ts';
 
+/** A page that is corrupt, or that the disk can't read. A failed write or sync is no damage: it stops the node. */
+const BAD_PAGE_CODES = /SQLITE_(CORRUPT|NOTADB|IOERR_(READ|SHORT_READ|CORRUPTFS))/;
 /** The writer looks each key up before it inserts it, so only a damaged index or row can break a constraint. */
-const DAMAGE_CODES = /SQLITE_(CORRUPT|NOTADB|CONSTRAINT_(PRIMARYKEY|UNIQUE|NOTNULL|DATATYPE))/;
+const CONSTRAINT_CODES = /SQLITE_CONSTRAINT_(PRIMARYKEY|UNIQUE|NOTNULL|DATATYPE)/;
+/** A statement that meets EIO fails with SQLITE_CORRUPT, so the code does not tell the two causes apart. */
+const BAD_PAGE_CAUSES = "a page is corrupt, or the disk can't read it (see the kernel's log)";
 
 /** Returns a DamagedRowError or a DamagedTableError, if the error of an open table tells of damage. */
 export function damageIn(error: unknown, what: string): Error | undefined {
   if (isDamage(error)) return error as Error;
   const { code } = error as { readonly code?: unknown };
   const message = isShiplogError(error) ? error.message : `${messageOf(error)} (${String(code)})`;
-  return DAMAGE_CODES.test(message) ? new DamagedTableError(`${what}: ${message}`) : undefined;
+  if (BAD_PAGE_CODES.test(message)) return new DamagedTableError(`${what}: ${message}: ${BAD_PAGE_CAUSES}`);
+  return CONSTRAINT_CODES.test(message) ? new DamagedTableError(`${what}: ${message}`) : undefined;
 }
 
 /** Only the writer thread takes the write lock, so a lock that it waits for in vain is another process's. */

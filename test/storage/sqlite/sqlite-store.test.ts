@@ -440,7 +440,8 @@ describe('SqliteStore', () => {
     const store = await openStore();
     expect(() => range(400).map((index) => store.get(`key ${index}`))).to.throw(DamagedTableError);
     expect(store.damage.reason).to.equal(
-      `can't read from ${path}: database disk image is malformed (SQLITE_CORRUPT)`,
+      `can't read from ${path}: database disk image is malformed (SQLITE_CORRUPT): ` +
+        "a page is corrupt, or the disk can't read it (see the kernel's log)",
     );
     // The end of the turn is the end of its transaction, and that fails once more.
     await new Promise((resolve) => setImmediate(resolve));

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
@@ -7,6 +7,8 @@ import { boundsOf } from '../../../lib/protocol/key-range.ts';
 import { hashOfValue } from '../../../lib/protocol/renewal.ts';
 import type { KeyedRow } from '../../../lib/protocol/row.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { damageIn } from '../../../lib/storage/sqlite/store-errors.ts';
+import { errorOf as threadErrorOf } from '../../../lib/storage/sqlite/store-thread.ts';
 import { RenewedValues } from '../../../lib/storage/table/renewed-values.ts';
 import type { RowsCheck } from '../../../lib/storage/table/store.ts';
 import {
@@ -118,6 +120,21 @@ describe('a damaged SQLite table', () => {
       expect((await scan()).digest).to.equal(rollingDigestOf(log.fold()));
     });
   }
+
+  it('fails a read of a page that the file no longer yields, where a memory map would raise SIGBUS', async () => {
+    await whileClosed(() => {});
+    expect(store.get('key 0000')?.value).to.equal(VALUE);
+    truncateSync(path, 100 * 1024);
+    expect(() => store.get('key 1199')).to.throw(DamagedTableError);
+    expect(store.damage.reason).to.include("the disk can't read it");
+  });
+
+  it('takes each failed read for damage, but no failed write or sync', () => {
+    const isDamage = (code: string): boolean =>
+      damageIn(threadErrorOf(`SQLITE_IOERR_${code}`, 'disk I/O error'), 'a call') !== undefined;
+    const reads = ['READ', 'SHORT_READ', 'CORRUPTFS'];
+    expect([...reads, 'WRITE', 'FSYNC', 'TRUNCATE'].filter(isDamage)).to.deep.equal(reads);
+  });
 
   it('lists only so many damaged rows', async () => {
     changeTable(path, "UPDATE kv SET value = 'forged'");
