@@ -26,6 +26,9 @@ export interface PageRange extends KeyRange {
  */
 export type KeyDetail = 'key' | 'position' | 'type' | 'value';
 
+/** With this request header, `GET /keys` proves that a page misses no key. Only a gateway's flush sends it. */
+export const COMPLETE_HEADER = 'shiplog-complete';
+
 /** A key range as two byte strings, which need not be valid UTF-8. */
 export interface KeyBounds {
   /** The inclusive lower bound. */

@@ -155,6 +155,8 @@ export interface KeyListRequest extends PageRange, ShownRange {
   /** The page has at most this many entries. */
   readonly limit: number;
   readonly detail: KeyDetail;
+  /** See `KeyPageRequest.isComplete`. The page may then have expired keys too. */
+  readonly isComplete?: boolean;
 }
 
 export interface ListedEntry {

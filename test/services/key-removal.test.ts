@@ -4,7 +4,7 @@ import { type RemovalDependencies, deleteKeys } from '../../lib/services/keys/ke
 import { sleep } from '../../lib/env/time/clock.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 
-const PAGE_COUNT = 96;
+const PAGE_COUNT = 95;
 
 describe('the pauses of a range delete', () => {
   /** Deletes pages of one key, and returns after which pages the deletion waited for SQLite. */
@@ -15,6 +15,7 @@ describe('the pauses of a range delete', () => {
     let pageCount = 0;
     const scan = async (name: string): Promise<unknown> => {
       if (name === 'rowIds') return { rowIds: new Float64Array((PAGE_COUNT - 1) * 1_024), rest: undefined };
+      if (name === 'keyPage' && pageCount > 0) return { lsn: 1, entries: [], isLast: true };
       pageCount += 1;
       const key = `key ${pageCount}`;
       return name === 'keyPage' ? { lsn: 1, entries: [{ key }], isLast: false } : { lsn: 1, keys: [key] };

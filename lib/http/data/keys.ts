@@ -4,7 +4,7 @@
  */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { KeyDetail } from '../../protocol/key-range.ts';
+import { COMPLETE_HEADER, type KeyDetail } from '../../protocol/key-range.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { KeyList, KeyListRequest } from '../../services/read-api.ts';
@@ -44,6 +44,7 @@ async function keys(request: DataRequest, calls: CallContext): Promise<DataAnswe
   const { node, largeAnswers } = calls;
   const { parameters, query: asked, format } = request.head;
   if (asked.has('rows')) return storedKeys(request, calls);
+  if (request.head.headers[COMPLETE_HEADER] === 'true') return completePage(request, calls);
   const wanted = pageOf(asked, format);
   const hasBase64 = acceptsBase64(asked);
   const isCount = asked.flag('count');
@@ -110,6 +111,27 @@ async function storedKeys(request: DataRequest, { node, largeAnswers }: CallCont
     position: formatPosition(position),
     keys: found.map((key) => ({ key })),
     ...(next && { next: `${next.fromRowId}-${next.throughRowId}` }),
+  };
+  return documentAnswer('json', position, `${JSON.stringify(document)}\n`, largeAnswers);
+}
+
+/** Answers the gateway's FLUSHDB with a page that misses no key, and needs no sound row. */
+async function completePage(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
+  const { parameters, query: asked } = request.head;
+  const range = asked.keyTexts([...RANGE_PARAMETERS, 'after']);
+  const limit = limitOf(asked.get('limit'));
+  await untilPrefixShown(request, node, range.prefix ?? '', parameters);
+  const { position, entries, isLast } = await node.reads.listKeys({
+    ...range,
+    limit,
+    detail: 'key',
+    isComplete: true,
+  });
+  await untilEverywhere(request, node, position.lsn, '');
+  const document = {
+    position: formatPosition(position),
+    keys: entries,
+    next: isLast ? undefined : entries.at(-1)!.key,
   };
   return documentAnswer('json', position, `${JSON.stringify(document)}\n`, largeAnswers);
 }

@@ -86,7 +86,7 @@ async function* batchesOf(
   dependencies: RemovalDependencies,
   range: KeyRange,
 ): AsyncGenerator<FoundBatch, void> {
-  const pages = pagesOf(dependencies.listed, range);
+  const pages = pagesOf(dependencies, range);
   let page = await pages.next();
   let lastPageOfTurn = PAGES_PER_TURN;
   for (let pageCount = 1; page.done !== true; pageCount += 1) {
@@ -103,29 +103,47 @@ async function* batchesOf(
   }
 }
 
-/** The first page comes in key order, so a small range needs one query, not the three of row order. */
+/**
+ * The listing in key order misses no key. Beyond its first page, it finds only what the cheaper listing in row order
+ * has left, which trusts the rows. It includes expired keys, since a flip may be what has expired one.
+ */
 async function* pagesOf(
-  { store, nowMs }: RemovalDependencies['listed'],
+  { listed: { store, nowMs }, table }: RemovalDependencies,
   range: KeyRange,
 ): AsyncGenerator<KeyPage, void> {
-  const first = await store.scan('keyPage', {
-    bounds: boundsOf(range),
-    // Don't delete pages here. A collection that is written meanwhile survives, and needs its pages.
-    // `PageSweeper` deletes the pages of the deleted collections.
-    pages: 'hidden',
-    nowMs,
-    limit: PAGE_KEYS,
-    isReverse: false,
-    detail: 'key',
-    bytesMax: 0,
-    prefix: '',
-    delimiter: undefined,
-  });
-  yield first;
-  if (first.isLast) return;
-  const bounds = boundsOf({ ...range, after: first.entries.at(-1)!.key });
+  const pageAfter = (after?: string): Promise<KeyPage> =>
+    store.scan('keyPage', {
+      bounds: boundsOf({ ...range, ...(after !== undefined && { after }) }),
+      // Don't delete pages here. A collection that is written meanwhile survives, and needs its pages.
+      // `PageSweeper` deletes the pages of the deleted collections.
+      pages: 'hidden',
+      nowMs: undefined,
+      limit: PAGE_KEYS,
+      isReverse: false,
+      detail: 'key',
+      bytesMax: 0,
+      prefix: '',
+      delimiter: undefined,
+      isComplete: true,
+    });
+  let page = await pageAfter();
+  yield page;
+  if (page.isLast) return;
   // Keys that are written after the first page are not deleted.
-  yield* keysInRowOrder(store, { bounds, nowMs, throughLsn: first.lsn, limit: PAGE_KEYS });
+  const { lsn } = page;
+  const bounds = boundsOf({ ...range, after: page.entries.at(-1)!.key });
+  const recent: KeyPage[] = [];
+  for await (const found of keysInRowOrder(store, { bounds, nowMs, throughLsn: lsn, limit: PAGE_KEYS })) {
+    if (found.entries.length > 0 && recent.push(found) > 1 + BATCHES_IN_FLIGHT) recent.shift();
+    yield { ...found, isLast: false };
+  }
+  // The deletes of these keys may still be on their way, and SQLite may lack those of the others.
+  const underWay = new Set(recent.flatMap(({ entries }) => entries.map(({ key }) => key)));
+  while (!page.isLast) {
+    page = await pageAfter(page.entries.at(-1)!.key);
+    const entries = page.entries.filter(({ key }) => !underWay.has(key) && !table.hasChanged(key, lsn));
+    if (entries.length > 0 || page.isLast) yield { lsn, entries, isLast: page.isLast };
+  }
 }
 
 /**

@@ -9,6 +9,8 @@ import { mixNumber, mixText, scatter } from '../../base/text-hash.ts';
 import { compareKeys } from '../../protocol/key-order.ts';
 import { DamagedTableError } from '../table/table-damage.ts';
 
+/** The bounds are bytes, and may be invalid UTF-8. They are cast to text so that SQLite can use the key index. */
+export const WITHIN_BOUNDS = 'key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
 const SLICE_ENTRIES = 4_096;
 
 export function damagedIndex(): DamagedTableError {

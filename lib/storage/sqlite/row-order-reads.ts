@@ -9,8 +9,7 @@ import type {
   StoredKeys,
   StoredKeysRequest,
 } from '../table/scans.ts';
-import { damagedIndex } from './key-index.ts';
-import { WITHIN_BOUNDS } from './key-pages.ts';
+import { WITHIN_BOUNDS, damagedIndex } from './key-index.ts';
 import { rangeWorthReading } from './row-usage-scan.ts';
 import { readAppliedState } from './schema.ts';
 

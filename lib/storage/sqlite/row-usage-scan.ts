@@ -4,7 +4,7 @@ import { MIB } from '../../base/limits.ts';
 import { isPageKey } from '../../protocol/pages.ts';
 import { type RowRange, RowUsage, type RowUsageRequest, type RowUsageSlice } from '../table/row-usage.ts';
 import type { SizedRow } from '../table/usage-slice.ts';
-import { WITHIN_BOUNDS } from './key-pages.ts';
+import { WITHIN_BOUNDS } from './key-index.ts';
 import { BYTES_FIELD } from './row-columns.ts';
 
 const SLICE_ROWS_MAX = 2_048;

@@ -8,9 +8,10 @@ import { MIB } from '../../base/limits.ts';
 import { RealDisk } from '../../env/disk/real-disk.ts';
 import { ExternalSort } from '../../env/sort/external-sort.ts';
 import { RunFile } from '../../env/sort/run-file.ts';
-import type { KeyBounds } from '../../protocol/key-range.ts';
+import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
 import { RECORD_KIND, addRowRecord } from '../table/row-record.ts';
-import { WITHIN_BOUNDS } from './key-pages.ts';
+import { WITHIN_BOUNDS } from './key-index.ts';
+import { addRow, checkTally } from './range-tallies.ts';
 import { checkRow, hashedValueOf, marksBinary } from './row-checksum.ts';
 import { keepFewPages } from './sqlite-connection.ts';
 import { runScan } from './sqlite-scans.ts';
@@ -25,7 +26,7 @@ export interface RowSortOptions {
   readonly path: string;
   /** The default is all rows. */
   readonly bounds?: KeyBounds | undefined;
-  /** Ends the sort with DamagedRowError at a row that does not match its checksum. */
+  /** Ends the sort with DamagedRowError at a row that does not match its checksum, and with DamagedTableError if one is missing. */
   readonly checksRows?: boolean;
   /** Sees each row before it is sorted, and may throw to end the sort. */
   readonly onRow?: (key: Buffer, rowId: number) => void;
@@ -64,10 +65,12 @@ export async function sortRows(
   try {
     const usesIndex = bounds !== undefined && isSmallRange(database, bounds);
     let scannedCount = 0;
+    const sorted = { count: 0, sum: 0 };
     for (const row of scan(database, bounds, usesIndex)) {
-      scannedCount += 1;
       const [bytes, keyBytes, lsn, expiresAtMs, checksum, rowId] = row;
+      scannedCount += 1;
       if (bytes === null) continue;
+      addRow(sorted, rowId);
       const key = bytes.subarray(0, keyBytes);
       const value = bytes.subarray(keyBytes);
       const isBinary = marksBinary(checksum);
@@ -83,6 +86,8 @@ export async function sortRows(
       });
       if (sort.isFull) await sort.spill();
     }
+    // A row that has been cut out of its page, or has left the bounds by a flip, is still in the index.
+    if (checksRows) checkTally(database, bounds ?? boundsOf({}), sorted);
     return { sort, rowCount: usesIndex ? runScan(database, 'countRows', undefined) : scannedCount };
   } catch (error) {
     await sort.clear();

@@ -1,6 +1,7 @@
 /** Implements table/scans.ts. Each scan is a function of a connection, so any thread can run it. */
 import type { Database } from 'better-sqlite3';
 import type { ScanName, ScanRequest, ScanResult } from '../table/scans.ts';
+import type { EntryWitness } from './entry-check.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
 import { readDeadlineSlice, readDueRows } from './expiry-reads.ts';
 import { type SentKeyPage, countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
@@ -11,7 +12,11 @@ import { readRowUsageSlice } from './row-usage-scan.ts';
 type SentResult<Name extends ScanName> = Name extends 'keyPage' ? SentKeyPage : ScanResult<Name>;
 
 const SCANS: {
-  readonly [Name in ScanName]: (database: Database, request: ScanRequest<Name>) => SentResult<Name>;
+  readonly [Name in ScanName]: (
+    database: Database,
+    request: ScanRequest<Name>,
+    hints?: EntryWitness,
+  ) => SentResult<Name>;
 } = {
   keyPage: readKeyPage,
   countKeys,
@@ -31,8 +36,9 @@ export function runScan<Name extends ScanName>(
   database: Database,
   name: Name,
   request: ScanRequest<Name>,
+  hints?: EntryWitness,
 ): SentResult<Name> {
-  return SCANS[name](database, request);
+  return SCANS[name](database, request, hints);
 }
 
 export function receivedResult<Name extends ScanName>(name: Name, sent: unknown): ScanResult<Name> {

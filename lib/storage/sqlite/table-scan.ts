@@ -102,7 +102,7 @@ export class TableScan {
         undefined,
       );
       this.#digest.scan(rowId, digest);
-      this.#aids?.hints.set(key, rowId);
+      this.#aids?.hints.add(key, rowId);
       if (digest === undefined && this.#damagedKeys.length <= DAMAGED_KEYS_MAX) this.#damagedKeys.push(key);
       if (digest !== undefined && expiresAtMs !== null) deadlines.push(expiresAtMs, rowId);
       this.#rowCount += 1;

@@ -70,6 +70,12 @@ export interface KeyPageRequest extends ListedRange {
    */
   readonly prefix: string;
   readonly delimiter: string | undefined;
+  /**
+   * For a caller that must not miss a key, even in a damaged table. The store then proves the page complete, which
+   * waits for its running transaction. Such a listing goes forward, and has no delimiter, `nowMs` or `throughLsn`,
+   * because those would trust rows that nothing has checked.
+   */
+  readonly isComplete?: boolean | undefined;
 }
 
 export interface ListedKey {

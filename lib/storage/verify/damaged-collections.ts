@@ -3,7 +3,7 @@ import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
 import { DamageSearch, type DamagedCollections } from '../../protocol/damage-search.ts';
 import { upperBoundOf } from '../../protocol/key-range.ts';
 import { PAGE_MARK, isAmongPages } from '../../protocol/pages.ts';
-import { WITHIN_BOUNDS } from '../sqlite/key-pages.ts';
+import { WITHIN_BOUNDS } from '../sqlite/key-index.ts';
 import type { openReader } from '../sqlite/sqlite-connection.ts';
 
 /** The SQL condition for a row that is a collection, or a page of one. */

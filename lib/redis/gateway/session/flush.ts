@@ -109,7 +109,7 @@ async function* pagesUnder(
     list: (client: GatewayClient, options: CallOptions) => Promise<ListedKeys>,
   ): Promise<ListedKeys> => caller.call('read', (options) => cluster.read((client) => list(client, options)));
   const pageAfter = (after?: string): Promise<ListedKeys> =>
-    read((client, options) => client.page({ ...range, after, ...options }));
+    read((client, options) => client.completePage({ ...range, after }, options));
   let page = await pageAfter();
   yield { ...page, isLast: page.next === undefined };
   if (page.next === undefined) return;
