@@ -44,10 +44,19 @@ export function rowOf({ key, value, expiresAtMs }: PutOperation, lsn: number): K
  * Returns a row's nonzero 32-bit hash. This function must never change, because nodes of different releases
  * compare sums of these hashes.
  */
-export function digestOfRow({ key, value, lsn, expiresAtMs }: WrittenRow): number {
+export function digestOfRow(row: WrittenRow): number {
+  return digestWithExpiry(hashWithoutExpiry(row), row.expiresAtMs);
+}
+
+/** The costly half of `digestOfRow`. */
+export function hashWithoutExpiry({ key, value, lsn }: WrittenRow): number {
   const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
   const ofKey = mixNumber(mixText(ofLsn, key), key.length);
-  const ofValue = mixText(ofKey, value);
+  return mixText(ofKey, value);
+}
+
+/** Completes `digestOfRow` from the result of `hashWithoutExpiry`. */
+export function digestWithExpiry(ofValue: number, expiresAtMs: number | null): number {
   // A row without a deadline must keep the hash that it had in releases before keys could expire.
   const ofAll =
     expiresAtMs === null ? ofValue : mixNumber(mixNumber(ofValue, expiresAtMs), expiresAtMs / 2 ** 32);

@@ -4,7 +4,7 @@ import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { connect } from '../../lib/client/index.ts';
-import { changeTable, damageRow, flipKey } from '../support/damage-row.ts';
+import { changeTable, damageRow, flipKey, renewChecksums } from '../support/damage-row.ts';
 import { LAUNCHER } from '../support/program.ts';
 
 describe('a table that somebody has changed behind the back of its node', () => {
@@ -114,6 +114,33 @@ describe('a table that somebody has changed behind the back of its node', () => 
     ]);
     await eventually(async () => (await verdictOf(node)) === 'sound');
   });
+
+  for (const isAlone of [true, false]) {
+    it(
+      isAlone ? 'deletes an expired row on a lone node' : 'repairs an expired row of a pair first',
+      async () => {
+        const node = await cluster.start('primary', { 'scrub-interval-ms': 0 });
+        const nodes = isAlone ? [node] : [node, await cluster.start('replica', { follow: node.url })];
+        await connect(node.url).set('session', 'right', { ttl: '1h' });
+        for (const each of nodes) await each.digest(await node.visibleLsn());
+        await node.stop();
+        for (const each of nodes) {
+          const database = new SqliteDatabase(await each.databasePath());
+          database.exec('UPDATE kv SET expires_at_ms = 1000; UPDATE expiry_blocks SET earliest_ms = 1000');
+          renewChecksums(database);
+          database.close();
+        }
+        changeTable(await node.databasePath(), "UPDATE kv SET value = 'forged'");
+        await node.restart();
+        await eventually(async () =>
+          (await node.request('GET', '/metrics')).body.includes('\nshiplog_keys_expired_total 1\n'),
+        );
+        expect(node.stderr).to.include("this node's table is damaged");
+        expect(node.stderr.includes('repaired a damaged row from a peer')).to.equal(!isAlone);
+        await eventually(async () => (await node.request('GET', '/snapshot')).status === 200);
+      },
+    );
+  }
 
   it('names a damaged key only to an admin', async () => {
     const secretOf = (name: string): string => name.padEnd(40, '0');

@@ -93,12 +93,15 @@ export class ExpiryBlocks {
     return due.map(([, block]) => block);
   }
 
-  /** Gives those of the blocks that are due their exact bounds, and forgets those that are empty. */
+  /**
+   * Gives those of the blocks that are due their exact bounds, and forgets those that are empty. It lowers none: only
+   * a damaged time is below its bound, and damaged-expiry.ts recognises it by that.
+   */
   raise(blocks: readonly number[], nowMs: number): void {
     if (blocks.length === 0) return;
     for (const [block, boundMs, exactMs] of this.#selectExact.all(JSON.stringify(blocks), nowMs)) {
       if (exactMs === null) this.#change(() => this.#remove.run(block));
-      else if (exactMs !== boundMs) this.#change(() => this.#set.run(exactMs, block));
+      else if (exactMs > boundMs) this.#change(() => this.#set.run(exactMs, block));
     }
   }
 

@@ -1,9 +1,10 @@
 /** The two queries of `ExpirySchedule`. */
 import type { Database } from 'better-sqlite3';
 import type { DeadlineSlice, DeadlineSliceRequest, DueRow, DueRowsRequest } from '../table/scans.ts';
+import { expiryOfDamaged } from './damaged-expiry.ts';
 import { BLOCK_ROWS, IN_BLOCK } from './expiry-blocks.ts';
-import { DamagedRowError } from '../table/table-damage.ts';
-import { UNCHECKED_FIELDS, type UncheckedRow, checkedRow } from './row-columns.ts';
+import { unlessDamaged } from '../table/table-damage.ts';
+import { UNCHECKED_FIELDS, type UncheckedRow, checkedDigest } from './row-columns.ts';
 
 /**
  * Goes by the blocks' numbers, and so reads the table in its order. Going by their bounds would skip a block whose
@@ -41,16 +42,11 @@ export function readDueRows(database: Database, { rowIds, untilMs }: DueRowsRequ
     .raw()
     .iterate(JSON.stringify(rowIds), untilMs);
   // The values may be large, so each is dropped before the next one is read.
-  const due = Array.from(rows, (row): DueRow => [row[5], isIntact(row[4], row) ? row[4] : null, row[2]!]);
+  const due = Array.from(rows, ([value, lsn, atMs, checksum, key, rowId]): DueRow => {
+    const row = { key, value, lsn, expiresAtMs: atMs!, checksum, rowId };
+    const isSound = unlessDamaged(() => checkedDigest(row, checksum), null) !== null;
+    if (isSound) return [rowId, key, row.expiresAtMs];
+    return [rowId, expiryOfDamaged(database, row) <= untilMs ? key : null, row.expiresAtMs, 'damaged'];
+  });
   return due.sort((one, other) => one[2] - other[2] || (one[1]! < other[1]! ? -1 : 1));
-}
-
-function isIntact(key: string, row: UncheckedRow<unknown[]>): boolean {
-  try {
-    checkedRow(key, row);
-    return true;
-  } catch (error) {
-    if (error instanceof DamagedRowError) return false;
-    throw error;
-  }
 }

@@ -73,7 +73,9 @@ export class ExpirySchedule {
     try {
       const rows = await this.#store.scan('dueRows', { rowIds, untilMs });
       for (const [rowId] of rows) this.#add(untilMs + RECHECK_MS + lagMs, rowId);
-      return rows.flatMap(([, key, expiresAtMs]) => (key === null ? [] : { key, expiresAtMs }));
+      return rows.flatMap(([, key, expiresAtMs, state]) =>
+        key === null ? [] : { key, expiresAtMs, ...(state === 'damaged' && { isDamaged: true }) },
+      );
     } catch (error) {
       for (const rowId of rowIds) this.#add(untilMs, rowId);
       throw error;

@@ -148,5 +148,5 @@ export interface DueRowsRequest {
   readonly untilMs: number;
 }
 
-/** A damaged row has no key here, because it may not have expired at all. */
-export type DueRow = readonly [rowId: number, key: string | null, expiresAtMs: number];
+/** A damaged row has its key here only if it has expired beyond doubt. */
+export type DueRow = readonly [rowId: number, key: string | null, expiresAtMs: number, state?: 'damaged'];

@@ -59,6 +59,12 @@ class ScheduledTable {
     this.#database.prepare('UPDATE kv SET expires_at_ms = ? WHERE key = ?').run(expiresAtMs, key);
   }
 
+  /** Changes a row, but not its checksum. The writer then sweeps its block. */
+  change(key: string, assignments: string): void {
+    this.#database.prepare(`UPDATE kv SET ${assignments} WHERE key = ?`).run(key);
+    this.#blocks.raise(this.#blocks.sweep(START_MS, 0), START_MS);
+  }
+
   delete(key: string): void {
     this.#database.prepare('DELETE FROM kv WHERE key = ?').run(key);
   }
@@ -140,6 +146,41 @@ describe('the expiry schedule', () => {
     table.damage('k0', START_MS);
     expect(await table.expire(START_MS + 5_000)).to.deep.equal(['k0']);
   });
+
+  for (const damage of ["value = 'forged'", 'lsn = 9', 'digest = NULL']) {
+    it(`finds an expired row with ${damage}, and says that it is damaged`, async () => {
+      const table = new ScheduledTable();
+      table.put('k', START_MS);
+      table.change('k', damage);
+      expect(await table.schedule.dueKeys(START_MS, 5)).to.deep.equal([
+        { key: 'k', expiresAtMs: START_MS, isDamaged: true },
+      ]);
+    });
+  }
+
+  it('finds a row with a flipped expiry time only at its true time', async () => {
+    for (const flipMs of [2 ** 13, 2 ** 30, 2 ** 41]) {
+      const table = new ScheduledTable();
+      table.put('neighbour', START_MS);
+      table.put('k', START_MS + flipMs);
+      table.damage('k', START_MS);
+      expect(await table.expire(START_MS)).to.deep.equal(['neighbour']);
+      expect(await table.expire(START_MS + flipMs)).to.deep.equal(['k']);
+    }
+  });
+
+  for (const [what, expiresAtMs, damage] of [
+    ['has given a permanent row an expiry time', null, `expires_at_ms = ${START_MS}`],
+    ['has overwritten the time and the checksum', 2 * START_MS, 'expires_at_ms = 0, digest = 0'],
+  ] as const) {
+    it(`never finds a row in a due block if damage ${what}`, async () => {
+      const table = new ScheduledTable();
+      table.put('neighbour', START_MS);
+      table.put('k', expiresAtMs);
+      table.change('k', damage);
+      expect(await table.expire(START_MS)).to.deep.equal(['neighbour']);
+    });
+  }
 
   it('returns a key again after some seconds if nobody has deleted it', async () => {
     const table = new ScheduledTable();

@@ -173,6 +173,14 @@ describe('a damaged SQLite table', () => {
     expect(await errorOf(listing)).to.be.instanceOf(DamagedTableError);
   });
 
+  it("takes no live key for expired because an expired row's key has flipped to it", async () => {
+    await store.apply([
+      log.write(put('mine', 'live'), { kind: 'put', key: 'line', value: 'old', expiresAtMs: 5 }),
+    ]);
+    await whileClosed(() => flipKey(path, 'line', 'table'));
+    expect(await store.dueKeys(10, 10)).to.deep.equal([]);
+  });
+
   it('evicts no row that only damage has made evictable', async () => {
     changeTable(path, `UPDATE kv SET expires_at_ms = 9000000 WHERE key = '${KEY}'`);
     const request = {

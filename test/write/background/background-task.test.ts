@@ -34,7 +34,9 @@ const TASKS: Record<
   string,
   (dependencies: ReturnType<typeof dependenciesOf>) => [BackgroundTask, (() => void)?]
 > = {
-  'the expirer': (dependencies) => [new Expirer({ ...dependencies, expired: UNREAD, onSecond: () => {} })],
+  'the expirer': (dependencies) => [
+    new Expirer({ ...dependencies, expired: UNREAD, isAlone: () => true, onSecond: () => {} }),
+  ],
   'the sweeper': (dependencies) => [
     new PageSweeper({ ...dependencies, tidyRootsAt: () => undefined, swept: UNREAD }),
   ],

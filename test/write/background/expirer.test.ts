@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { spy } from 'sinon';
+import { spy, stub } from 'sinon';
 import { MIB } from '../../../lib/base/limits.ts';
 import { Expirer } from '../../../lib/write/background/expirer.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
@@ -10,7 +10,7 @@ import { commitSingle } from '../../support/execute.ts';
 async function expirerUnderTest() {
   const test = await CommitUnderTest.create();
   const { table, groupCommit, clock } = test;
-  const state = { isWritable: true, seconds: 0 };
+  const state = { isWritable: true, isAlone: true, seconds: 0 };
   const expirer = new Expirer({
     table,
     writes: groupCommit,
@@ -18,6 +18,7 @@ async function expirerUnderTest() {
     logger: SILENT_LOGGER,
     expired: { increment: () => {} },
     isWritable: () => state.isWritable,
+    isAlone: () => state.isAlone,
     onSecond: () => (state.seconds += 1),
   });
   const setFor = (key: string, ttlMs: number): Promise<unknown> =>
@@ -100,6 +101,27 @@ describe('the expirer', () => {
     state.isWritable = true;
     await test.clock.advance(1_500);
     expect(search.args.slice(0, 2).map(([countMax]) => countMax)).to.deep.equal([512, 2_048]);
+    expirer.stop();
+  });
+
+  it('deletes a damaged row only on a lone node, and not if a transaction has followed its search', async () => {
+    const { test, expirer, state, setFor, deletesAfter } = await expirerUnderTest();
+    const { table, clock } = test;
+    await clock.until(setFor('k', 3_600_000));
+    await clock.until(table.appliedThrough(table.visible.lsn));
+    stub(table, 'hasChanged').returns(false);
+    const search = stub(table, 'expiredKeys').resolves([]);
+    for (const [isAlone, laterCount, deletes] of [
+      [false, 0, []],
+      [true, 1, []],
+      [true, 0, [['k']]],
+    ] as const) {
+      state.isAlone = isAlone;
+      const foundAtLsn = table.applied.lsn - laterCount;
+      search.onCall(search.callCount).resolves([{ key: 'k', expiresAtMs: 0, isDamaged: true, foundAtLsn }]);
+      await clock.advance(2_000);
+      expect(await clock.until(deletesAfter(0))).to.deep.equal(deletes);
+    }
     expirer.stop();
   });
 

@@ -919,7 +919,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'write/background/expirer.ts',
-        from: '!table.hasChanged(key, foundAtLsns.get(key)!)',
+        from: '!table.hasChanged(key, foundAtLsn)',
         to: 'true',
       },
     ],
