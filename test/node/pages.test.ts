@@ -7,6 +7,7 @@ import { executeBatch } from '../../lib/services/write-api.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { formatPageIndex, isPageKey, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
+import { DamagedRowError } from '../../lib/storage/table/table-damage.ts';
 import type { CommitRequest } from '../../lib/write/commit-request.ts';
 import { GroupCommit } from '../../lib/write/group-commit.ts';
 import { UndoPair, del, engineOf, put } from '../services/past/undo-pair.ts';
@@ -89,6 +90,40 @@ describe('pages on a node', () => {
       expect(await pageCountAfter(SWEPT_MS)).to.equal(left);
     });
   }
+
+  /** Fails the primary's reads of this row for as long as it exists, or until the result is called. */
+  function damage(key: string): () => void {
+    const { store } = engineOf(cluster.primary);
+    const get = stub(store, 'get');
+    get.callsFake((wanted) => {
+      const row = get.wrappedMethod.call(store, wanted);
+      if (wanted === key && row !== undefined) throw new DamagedRowError(key);
+      return row;
+    });
+    return () => get.restore();
+  }
+
+  for (const [what, value] of [
+    ['leaf', 'one'],
+    ['index page', INDEX],
+  ] as const) {
+    it(`are swept with a damaged ${what} among them`, async () => {
+      await cluster.write(...TREE);
+      expect(await pageCountAfter(SWEPT_MS)).to.equal(3);
+      damage(keyOf(value));
+      await cluster.write(del('k'));
+      expect(await pageCountAfter(SWEPT_MS)).to.equal(0);
+    });
+  }
+
+  it('stay until a damaged root is repaired, while those of other roots are swept', async () => {
+    await cluster.write(...TREE, page('orphan'), page('other', 'l'));
+    await cluster.clock.advance(3_000);
+    const repair = damage('k');
+    expect(await pageCountAfter(SWEPT_MS)).to.equal(4);
+    repair();
+    expect(await pageCountAfter(SWEPT_MS)).to.equal(3);
+  });
 
   it('may come some seconds before their root', async () => {
     await cluster.write(page('early'));

@@ -22,6 +22,7 @@ import type { Counter } from '../../env/observe/metrics.ts';
 import type { Committer } from '../../storage/committer.ts';
 import type { KeyPage } from '../../storage/table/scans.ts';
 import type { Store } from '../../storage/table/store.ts';
+import { DamagedRowError } from '../../storage/table/table-damage.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
@@ -133,8 +134,17 @@ export class PageSweeper extends BackgroundTask {
     await this.#deleteOrphans(pass);
   }
 
-  /** Queues a collection's orphans for deletion, or takes it off the suspects if it has none. */
+  /** A collection with a damaged root or index page stays a suspect, and holds up no other. */
   async #inspect(pass: Pass, root: string): Promise<void> {
+    try {
+      await this.#findOrphans(pass, root);
+    } catch (error) {
+      if (!(error instanceof DamagedRowError)) throw error;
+    }
+  }
+
+  /** Queues a collection's orphans for deletion, or takes it off the suspects if it has none. */
+  async #findOrphans(pass: Pass, root: string): Promise<void> {
     const { table } = this.#options;
     const prefix = root + PAGE_MARK;
     let bounds = boundsOf({ prefix });
@@ -190,7 +200,7 @@ export class PageSweeper extends BackgroundTask {
     return { rootKey, lsn: this.#options.table.visible.lsn, keys, indexIds, isComplete };
   }
 
-  /** Skips the orphans that have been written again since they were found. */
+  /** Skips the orphans that have been written again since they were found. Deleting a damaged one heals the table. */
   async #deleteOrphans(pass: Pass, walkedTree?: WalkedTree): Promise<void> {
     const { table, writes, swept } = this.#options;
     const orphans = new Map(pass.orphans);
@@ -198,7 +208,7 @@ export class PageSweeper extends BackgroundTask {
     if (orphans.size === 0 || !this.#mayGoOn) return;
     const { written } = await commitGuarded(writes, {
       operations: Array.from(orphans.keys(), (key) => ({ kind: 'delete', key })),
-      shouldWrite: (key) => table.storedRow(key)?.lsn === orphans.get(key),
+      shouldWrite: (key) => !table.hasChanged(key, orphans.get(key)!),
       walkedTree,
     });
     swept.increment(written.length);
