@@ -13,6 +13,7 @@ import { messageOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Logger } from '../../env/observe/logger.ts';
+import { RESCUE_ADVICE } from '../damage-remedy.ts';
 import { TableAgreement } from './table-agreement.ts';
 import { TableScrubber } from './table-scrubber.ts';
 import type { RowsCheck, Store } from './store.ts';
@@ -42,7 +43,7 @@ const REMEDIES = {
     'shiplog status names',
   copy:
     "a replica fetches a sound primary's data by itself; promote a sound replica if this node is still the " +
-    'primary, and restore a backup if it is alone',
+    `primary; if it is alone, restore a backup, or stop it and ${RESCUE_ADVICE}`,
   difference: 'find the wrong table with shiplog verify DIRECTORY; if it is this one, run shiplog rejoin URL',
 } as const;
 

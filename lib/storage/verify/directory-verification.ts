@@ -153,7 +153,7 @@ export async function verifyGeneration(
  * Returns the -wal and -shm files that SQLite will create. The caller can safely delete them afterwards,
  * because it holds the directory's lock. A -wal file that exists already may hold data, and so both stay.
  */
-async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
+export async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
   return [`${databasePath}-wal`, `${databasePath}-shm`];
 }
