@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { boundsOf } from '../../../lib/protocol/key-range.ts';
+import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { hashOfValue } from '../../../lib/protocol/renewal.ts';
 import type { KeyedRow } from '../../../lib/protocol/row.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
@@ -16,7 +17,7 @@ import {
   DamagedRowError,
   DamagedTableError,
 } from '../../../lib/storage/table/table-damage.ts';
-import { changeTable, flipKey } from '../../support/damage-row.ts';
+import { changeTable, flipBit, flipKey, offsetsOf } from '../../support/damage-row.ts';
 import { rollingDigestOf } from '../../support/memory-store.ts';
 import { LogWriter, del, put } from '../../support/log-writer.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
@@ -165,6 +166,16 @@ describe('a damaged SQLite table', () => {
       expect((await scan()).damagedKeys).to.deep.equal(tree === 'index' ? undefined : ['jey 0700']);
     });
   }
+
+  it('deletes a page whose flipped LSN no longer leads to its entry in the index of pages', async () => {
+    const key = pageKeyOf('root', 'a'.repeat(32));
+    await store.apply([log.write(put(key, 'the page'))]);
+    await whileClosed(() => flipBit(path, offsetsOf(path, 'the page', 'table')[0]! + 'the page'.length));
+    expect(() => store.get(key)).to.throw(DamagedRowError);
+    await store.apply([log.write(del(key))]);
+    expect((await scan()).digest).to.equal(rollingDigestOf(log.fold()));
+    await store.exportSnapshot(join(directory, 'snapshot'));
+  });
 
   it('deletes no range in which a row has a flipped key', async () => {
     await whileClosed(() => flipKey(path, KEY, 'table'));
