@@ -1,9 +1,12 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
+import { ROWS_PATH } from '../../../lib/cluster/bootstrap/shared-rows.ts';
+import type { RowRepair } from '../../../lib/storage/table/store.ts';
 import { DamagedRowError, DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
 import { untilVerdict } from '../../node/checks/verdicts.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';
+import { ForkedPair } from './forked-pair.ts';
 
 /** Makes the store act as SQLite does when a transaction meets a corrupt page. */
 function corruptPage(machine: Machine): void {
@@ -47,6 +50,28 @@ describe('TableRepair', () => {
     await untilVerdict(cluster, b, 'table', 'failed');
     a.crash();
     await cluster.clock.untilTrue(() => b.node.role === 'primary');
+    await cluster.stopAll();
+  });
+
+  it('lets no former primary vouch for a row beyond the end of its epoch', async () => {
+    const { cluster, a, b } = await ForkedPair.create();
+    const store = b.stores.last!;
+    await cluster.clock.untilTrue(() => store.applied.lsn === b.node.reads.visiblePosition().lsn);
+    const repairRow = stub<[RowRepair], Promise<boolean>>().resolves(false);
+    Object.assign(store, { repairRow });
+    // `a` answers, but does not learn that the failover has discarded its last writes.
+    cluster.network.faultOf = ({ target }) => (target === ROWS_PATH ? undefined : { refuse: true });
+    cluster.network.cut();
+    cluster.network.heal();
+    damageRow(b, 'overwritten');
+    await cluster.clock.untilTrue(() => repairRow.called);
+    const { row, throughLsn } = repairRow.firstCall.args[0];
+    expect(row.value, 'a discarded write').to.equal('tail');
+    expect(store.applied.lsn, 'at a position that seems to be in both logs').to.be.within(
+      row.lsn,
+      a.node.reads.visiblePosition().lsn,
+    );
+    expect(throughLsn).to.equal(store.applied.history.epochs[0]!.lastLsn).and.be.below(row.lsn);
     await cluster.stopAll();
   });
 
