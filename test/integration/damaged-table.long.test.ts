@@ -4,6 +4,7 @@ import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { connect } from '../../lib/client/index.ts';
+import { loggedKey } from '../../lib/env/observe/logged-key.ts';
 import { changeTable, damageRow, flipKey, renewChecksums } from '../support/damage-row.ts';
 import { LAUNCHER } from '../support/program.ts';
 
@@ -157,6 +158,12 @@ describe('a table that somebody has changed behind the back of its node', () => 
     changeTable(await node.databasePath(), "UPDATE kv SET value = 'forged'");
     expect((await node.request('GET', '/get/bank/7')).status).to.equal(503);
     expect((await node.status()).table.damagedKeys).to.deep.equal(['bank/7']);
+    // A backup and the archive's first snapshot fail at the row, and their errors go into the log and the status.
+    await node.stop();
+    await node.restart({ archive: `file://${cluster.directory}/archive`, 'archive-interval-ms': '200ms' });
+    expect((await node.request('GET', '/snapshot')).status).to.equal(503);
+    await eventually(async () => (await node.status()).archive?.error?.includes('checksum') === true);
+    expect(node.stderr).to.include(loggedKey('bank/7')).and.not.include('bank/7');
     for (const name of ['monitor', 'shop']) {
       node.accessToken = secretOf(name);
       const { status, body } = await node.request('GET', '/status');

@@ -7,14 +7,19 @@ import { messageOf } from '../../base/errors.ts';
 const FOLDER = /^(?:redis\/\d{1,2}\/)?(?:[^/:]{0,15}[/:])?/;
 const FOLDERS = /^(?:[^/:]{0,15}[/:])*/;
 const HASH_DIGITS = 8;
+const HASH = new RegExp(`^#[\\da-f]{${HASH_DIGITS}}$`);
 const QUOTED = /"((?:[^"\\]|\\.)*)(?:"|$)/gs;
 const IN_PATH =
   /(?<=\b(?:GET|HEAD|POST|PUT|DELETE) \S*?\/(?:get|set|del|touch|incr|history|collection)\/)\S+?(?=:?(?:\s|$))/g;
 
-/** Returns a key's folder and the start of the key's SHA-256, such as `session/#5d41402a`. A folder stays as it is. */
+/**
+ * Returns a key's folder and the start of the key's SHA-256, such as `session/#5d41402a`. A folder stays as it is, and
+ * so does a result of this function.
+ */
 export function loggedKey(key: string): string {
   const [folder] = FOLDER.exec(key)!;
-  return folder === key ? key : `${folder}#${hash('sha256', key).slice(0, HASH_DIGITS)}`;
+  if (folder === key || HASH.test(key.slice(folder.length))) return key;
+  return `${folder}#${hash('sha256', key).slice(0, HASH_DIGITS)}`;
 }
 
 /** Applies `loggedKey` to the prefix and the bounds of a range. An operator sees a path of short folders whole. */

@@ -4,16 +4,24 @@
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { loggedKey } from '../../env/observe/logged-key.ts';
 import type { Value } from '../../protocol/value.ts';
 
 /** A table with more damaged rows than this needs a new copy. */
 export const DAMAGED_KEYS_MAX = 1_000;
 
+/**
+ * The message names the key only as a log would. Background work meets damage too, so the text can reach any log, a
+ * peer, or the status that a monitor reads.
+ */
 export class DamagedRowError extends ShiplogError {
   readonly key: string;
 
   constructor(key: string) {
-    super('row-damaged', `the stored row of the key ${JSON.stringify(key)} does not match its checksum`);
+    super(
+      'row-damaged',
+      `the stored row of the key ${JSON.stringify(loggedKey(key))} does not match its checksum`,
+    );
     this.key = key;
   }
 }

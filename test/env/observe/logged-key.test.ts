@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { loggedKey, loggedMessage, loggedRange } from '../../../lib/env/observe/logged-key.ts';
 import { throttledWarnings } from '../../../lib/redis/gateway/observe/gateway-log.ts';
+import { DamagedRowError } from '../../../lib/storage/table/table-damage.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a key in a log', () => {
@@ -33,6 +34,12 @@ describe('a key in a log', () => {
       `POST http://a:1/set/${logged}: reset`,
     );
     expect(loggedMessage(`got ${JSON.stringify('a"secret')} and "secret`)).not.to.include('secret');
+  });
+
+  it("is hidden in a damaged row's error, by the same hash wherever that is logged", () => {
+    const error = new DamagedRowError('session/a"b');
+    expect(error.message).to.include(`"${loggedKey(error.key)}"`);
+    expect(loggedMessage(error)).to.equal(error.message);
   });
 
   it("is found in a gateway's warning about a collection", () => {
