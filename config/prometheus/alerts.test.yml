@@ -132,6 +132,27 @@ tests:
           - exp_labels: { job: shiplog, instance: a, severity: critical }
             exp_annotations: { summary: 'The table of a is damaged. Run shiplog status.' }
 
+  # a repairs its table, and later restarts. b repairs it after a restart, before the first scrape. c only restarts,
+  # long after its last repair.
+  - interval: 1m
+    input_series:
+      - { series: 'shiplog_table_repairs_total{job="shiplog", instance="a"}', values: 0x4 1x4 0x60 }
+      - { series: 'shiplog_uptime_seconds{job="shiplog", instance="a"}', values: 90000+60x9 30+60x60 }
+      - { series: 'shiplog_table_repairs_total{job="shiplog", instance="b"}', values: 1x70 }
+      - { series: 'shiplog_uptime_seconds{job="shiplog", instance="b"}', values: 90000+60x4 30+60x65 }
+      - { series: 'shiplog_table_repairs_total{job="shiplog", instance="c"}', values: 3x4 0x65 }
+      - { series: 'shiplog_uptime_seconds{job="shiplog", instance="c"}', values: 90000+60x4 30+60x65 }
+    alert_rule_test:
+      - { alertname: ShiplogTableRepaired, eval_time: 4m }
+      - alertname: ShiplogTableRepaired
+        eval_time: 8m
+        exp_alerts: &repaired
+          - exp_labels: { job: shiplog, instance: a, severity: warning }
+            exp_annotations: { summary: 'a has repaired its table within the last day. Check its disk and its memory.' }
+          - exp_labels: { job: shiplog, instance: b, severity: warning }
+            exp_annotations: { summary: 'b has repaired its table within the last day. Check its disk and its memory.' }
+      - { alertname: ShiplogTableRepaired, eval_time: 70m, exp_alerts: *repaired }
+
   - interval: 1m
     input_series:
       - { series: 'shiplog_certificate_expiry_timestamp_seconds{job="shiplog", instance="a"}', values: 2592300x10 }

@@ -88,6 +88,17 @@ groups:
         annotations:
           summary: 'The table of {{ $labels.instance }} is damaged. Run shiplog status.'
 
+      # The counter restarts with the process, and a node may repair its table before the first scrape. `increase`
+      # misses such a repair, so the second part reads the counter of a young process.
+      - alert: ShiplogTableRepaired
+        expr: >-
+          increase(shiplog_table_repairs_total[1d]) > 0
+          or (shiplog_table_repairs_total > 0 and shiplog_uptime_seconds < 86400)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has repaired its table within the last day. Check its disk and its memory.'
+
       # Raise the threshold if archiveIntervalMs is more than a few minutes.
       - alert: ShiplogArchiveBehind
         expr: shiplog_archive_age_seconds > 300

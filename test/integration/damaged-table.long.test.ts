@@ -63,6 +63,7 @@ describe('a table that somebody has changed behind the back of its node', () => 
     await eventually(async () => !(await replica.databasePath()).includes('gen-000001'));
     await expectEqual(primary, replica);
     expect([await replica.get('unique-key'), await primary.get('key1')]).to.deep.equal(['right', '1']);
+    expect((await replica.request('GET', '/metrics')).body).to.match(/^shiplog_table_repairs_total [1-9]/m);
   });
 
   it('is only reported if it differs from the primary with sound rows, and is replaced by a rejoin', async () => {
