@@ -17,7 +17,7 @@ import { checkRequestIds } from './idempotency-table.ts';
 import { IndexComparison, damagedIndex } from './key-index.ts';
 import { UNCHECKED_FIELDS, type UncheckedRow, checkedDigest } from './row-columns.ts';
 import type { RowHints } from './row-hints.ts';
-import { hasSoundEpochs, readAppliedState } from './schema.ts';
+import { checkEpochs, readAppliedState } from './schema.ts';
 
 /** A slice delays a transaction by only a few milliseconds. */
 const SLICE_ROWS_MAX = 4096;
@@ -51,7 +51,7 @@ export class TableScan {
     this.#index = new IndexComparison(database);
     // The scan is about the file, of which SQLite may have cached better pages.
     database.pragma('shrink_memory');
-    if (!hasSoundEpochs(database)) throw new DamagedTableError('its epochs do not match their checksum');
+    checkEpochs(database);
     digest.beginScan();
   }
 
