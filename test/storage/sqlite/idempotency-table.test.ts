@@ -57,7 +57,7 @@ describe('the table of first answers', () => {
   it('has a filter that never denies an answer, also while it catches up, and then denies nearly all others', () => {
     write(numbers(0, 20_000));
     const filter = new IdempotencyFilter(database);
-    for (let round = 0; round < 4; round += 1) {
+    for (let round = 0; round < 6; round += 1) {
       write([lsn]);
       filter.noteApplied();
       expect(filter.mayHave(idOf(lsn - 1))).to.equal(true);

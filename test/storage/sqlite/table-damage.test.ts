@@ -227,6 +227,19 @@ describe('a damaged SQLite table', () => {
     });
   }
 
+  for (const tree of ['index', 'table'] as const) {
+    it(`takes no retry for a new request if its id is flipped in the ${tree}`, async () => {
+      const id = Buffer.from('the flipped id..');
+      const answer = { requestId: id.toString('hex'), fingerprint: 'f'.repeat(16), outcome: '1' };
+      await store.apply([log.write({ kind: 'answer', ...answer })]);
+      await whileClosed(() => flipKey(path, id.toString(), tree));
+      // The first search builds the filter, which the next one asks.
+      expect(store.idempotencyRecordOf(Buffer.from(REQUEST_ID, 'hex'))?.outcome).to.equal('100');
+      if (tree === 'index') expect(() => store.idempotencyRecordOf(id)).to.throw(DamagedTableError);
+      else expect(store.idempotencyRecordOf(id)?.outcome).to.equal('1');
+    });
+  }
+
   it('finds a changed epoch', async () => {
     changeTable(path, `UPDATE epochs SET id = '${'0'.repeat(32)}'`);
     expect(await errorOf(scan())).to.be.instanceOf(DamagedTableError);
