@@ -2,7 +2,7 @@
  * The queries that read many rows of the table. Each is one short read of one state, which includes everything applied
  * so far. A new one needs an entry here, in sqlite/sqlite-scans.ts, and in the tests' `MemoryStore`.
  */
-import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
+import { type KeyBounds, type KeyDetail, boundsOfKey } from '../../protocol/key-range.ts';
 import type { ValueSummary } from '../../protocol/value-summary.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { EvictionSlice, EvictionSliceRequest } from './eviction-slice.ts';
@@ -150,3 +150,14 @@ export interface DueRowsRequest {
 
 /** A damaged row has its key here only if it has expired beyond doubt. */
 export type DueRow = readonly [rowId: number, key: string | null, expiresAtMs: number, state?: 'damaged'];
+
+/** Returns the part of a listing's range that its page has covered. */
+export function boundsOfPage(
+  { bounds, isReverse }: KeyPageRequest,
+  { entries, isLast }: { readonly entries: readonly (ListedKey | string)[]; readonly isLast: boolean },
+): KeyBounds {
+  const last = entries.at(-1);
+  if (isLast || last === undefined) return bounds;
+  const { low, high } = boundsOfKey(typeof last === 'string' ? last : last.key);
+  return isReverse ? { ...bounds, low } : { ...bounds, high };
+}

@@ -9,7 +9,7 @@ import { NO_HINTS } from '../../../lib/storage/sqlite/entry-check.ts';
 import { RangeTallies } from '../../../lib/storage/sqlite/range-tallies.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { KeyPageRequest } from '../../../lib/storage/table/scans.ts';
-import { DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
+import { DamagedRowError, DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
 import { changeTable, flipBit, offsetsOf } from '../../support/damage-row.ts';
 import { LogWriter, del, put } from '../../support/log-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -139,6 +139,29 @@ for (const isScanned of [true, false]) {
     it('makes no copy of a large range that a row has left', async () => {
       flipInKey(KEY, 'table', 0, 4);
       await expectRefusal(copy('b/'));
+    });
+
+    for (const change of ['lsn = lsn - 1', 'chain = chain + 1', "cluster_id = 'other'"]) {
+      it(`makes no copy and no snapshot with ${change}`, async () => {
+        changeTable(path, `UPDATE applied SET ${change}`);
+        await expectRefusal(isScanned ? copy('') : store.exportSnapshot(join(directory, 'snapshot')));
+      });
+    }
+
+    it('makes no copy with damaged epochs', async () => {
+      changeTable(path, 'UPDATE epochs_crc SET crc = crc + 1');
+      await expectRefusal(copy(''));
+    });
+
+    it('hides no key whose expiry time has flipped, whether its block is due or not', async () => {
+      changeTable(path, `UPDATE kv SET expires_at_ms = 1 WHERE key = '${KEY}'`);
+      const failureOf = (call: Promise<unknown>): Promise<unknown> => call.catch((error: unknown) => error);
+      const listing = (): Promise<unknown> => list({ prefix: 'b/' }, { nowMs: 2, detail: 'position' });
+      expect(await failureOf(listing())).to.be.instanceOf(DamagedRowError);
+      changeTable(path, `INSERT INTO expiry_blocks SELECT rowid / 32, 1 FROM kv WHERE key = '${KEY}'`);
+      expect(await failureOf(listing())).to.be.instanceOf(DamagedRowError);
+      const counting = store.scan('countKeys', { bounds: boundsOf({}), nowMs: 2 });
+      expect(await failureOf(counting)).to.be.instanceOf(DamagedRowError);
     });
 
     if (isScanned) {

@@ -7,6 +7,7 @@ import { indexPages, createSchema } from '../../../lib/storage/sqlite/schema.ts'
 import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/scans.ts';
 import { prepareRowInsert } from '../../../lib/storage/sqlite/row-columns.ts';
 import { DamagedRowError } from '../../../lib/storage/table/table-damage.ts';
+import { renewChecksums } from '../../support/damage-row.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 import { BOUND_BLOCKS } from './worn-table.ts';
 
@@ -26,7 +27,9 @@ describe('listing a damaged row', () => {
       const page = { bounds: boundsOf({}), nowMs: NOW_MS, detail, isReverse: false, delimiter: undefined };
       const list = (limit: number) => readKeyPage(database, { ...page, limit, bytesMax: 99, prefix: '' });
       expect(list(1).entries).to.have.length(1);
-      expect(() => list(2)).to.throw(DamagedRowError, '"b"');
+      expect(() => list(2))
+        .to.throw(DamagedRowError)
+        .with.property('key', 'b');
       database.close();
     });
   }
@@ -39,6 +42,7 @@ describe('listing keys while few have expired', () => {
     createSchema(database, TEST_CLUSTER_ID);
     database.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 99)
       INSERT INTO kv SELECT 'k' || i, '', 0, ${NOW_MS} * i, NULL FROM n; ${BOUND_BLOCKS}`);
+    renewChecksums(database);
     queries.length = 0;
     const range = { bounds: boundsOf({}), nowMs: NOW_MS };
     expect(countKeys(database, range).count).to.equal(98);
@@ -80,6 +84,7 @@ describe('listing keys while many expired keys wait for their deletion', () => {
       insert.run(`${prefix}never`, null);
     }
     database.exec(BOUND_BLOCKS);
+    renewChecksums(database);
     // This view hides the table, and counts the rows that queries look at.
     database.function('visit', (_key: unknown) => (rowsVisited += 1));
     database.exec('CREATE TEMP VIEW kv AS SELECT rowid AS rowid, * FROM main.kv WHERE visit(key)');
@@ -126,7 +131,7 @@ describe('listing keys beside many that have expired', () => {
 
   function create(expiringCount: number): void {
     database = new SqliteDatabase(':memory:', {
-      verbose: (sql) => (searchCount += Number(String(sql).includes('CROSS JOIN'))),
+      verbose: (sql) => (searchCount += Number(String(sql).includes('expiry_blocks CROSS JOIN'))),
     });
     createSchema(database, TEST_CLUSTER_ID);
     indexPages(database);
@@ -139,6 +144,7 @@ describe('listing keys beside many that have expired', () => {
       insert.run(pageKeyOf(`hash/${index}`, '0'.repeat(32)), null);
     }
     database.exec(BOUND_BLOCKS);
+    renewChecksums(database);
     searchCount = 0;
   }
 

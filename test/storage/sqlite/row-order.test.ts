@@ -8,6 +8,7 @@ import { keysInRowOrder } from '../../../lib/storage/table/row-order.ts';
 import type { RowRange } from '../../../lib/storage/table/row-usage.ts';
 import type { Scanner } from '../../../lib/storage/table/scans.ts';
 import { createSchema, indexPages } from '../../../lib/storage/sqlite/schema.ts';
+import { renewChecksums } from '../../support/damage-row.ts';
 import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 import { BOUND_BLOCKS } from './worn-table.ts';
@@ -73,6 +74,7 @@ describe('listing keys in row order', () => {
       const { database, reads, insert } = newTable();
       for (const row of list) insert.run(...row);
       database.exec(BOUND_BLOCKS);
+      renewChecksums(database);
       const range = { bounds: boundsOf({ prefix }), nowMs: NOW_MS, throughLsn: 10 };
       const pages = [];
       for await (const found of keysInRowOrder(reads, { ...range, limit: 3 }, 7)) pages.push(found);
