@@ -10,6 +10,7 @@
 import type { Disk } from '../../env/disk/disk.ts';
 import type { ExternalSort } from '../../env/sort/external-sort.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { compareKeys } from '../../protocol/key-order.ts';
 import type { Operation } from '../../protocol/operation.ts';
 import { POSITION_ZERO, type Position, epochTagOf } from '../../protocol/position.ts';
 import { hashOfValue } from '../../protocol/renewal.ts';
@@ -17,7 +18,7 @@ import { type KeyedRow, rowOf } from '../../protocol/row.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { Generation } from '../directory/data-directory.ts';
 import { soundRowsOf } from '../sqlite/scan/sound-rows.ts';
-import { type KeyGap, indexedKeysOf, summarizeTable } from '../sqlite/table-remains.ts';
+import { ALL_KEYS, type KeyGap, indexedKeysOf, summarizeTable } from '../sqlite/table-remains.ts';
 import { RECORD_KIND, type RowRecord, addRowRecord, readRowRecord } from '../table/row-record.ts';
 import type { AppliedState } from '../table/store.ts';
 import { filesOfReader } from '../verify/directory-verification.ts';
@@ -60,7 +61,7 @@ export async function rescue(disk: Disk, generation: Generation, sort: ExternalS
     const { position, logGaps, hasAllWrites } = await addLog(disk, walDirectory, applied, sort);
     const soundCount = await addRows(databasePath, sort);
     const isWhole = hasAllWrites || (soundCount === rowCount && soundCount >= indexedCount);
-    const keyGaps = isWhole ? [] : await addIndex(databasePath, sort);
+    const keyGaps = isWhole ? [] : await addIndex(databasePath, applied?.lsn ?? Infinity, sort);
     return { position, keyGaps, logGaps, rows: () => latestRows(sort) };
   } finally {
     for (const path of leftBehind) await disk.remove(path);
@@ -132,14 +133,23 @@ async function addRows(path: string, sort: ExternalSort): Promise<number> {
   return count;
 }
 
-async function addIndex(path: string, sort: ExternalSort): Promise<readonly KeyGap[]> {
-  const gaps = [];
+/** The index has no checksums. If it lacks a key that the table must have, it may lack lost keys anywhere too. */
+async function addIndex(path: string, appliedLsn: number, sort: ExternalSort): Promise<readonly KeyGap[]> {
+  const gaps: KeyGap[] = [];
   for (const entry of indexedKeysOf(path)) {
     if (typeof entry === 'string') addRowRecord(sort, Buffer.from(entry), INDEXED);
     else gaps.push(entry);
     if (sort.isFull) await sort.spill();
   }
+  for await (const { key, last, isIndexed } of keyStates(sort)) {
+    if (isIndexed || last.lsn > appliedLsn) continue;
+    if (!gaps.some((gap) => isWithin(key.toString(), gap))) return [ALL_KEYS];
+  }
   return gaps;
+}
+
+function isWithin(key: string, { after, before }: KeyGap): boolean {
+  return (after === null || compareKeys(after, key) < 0) && (before === null || compareKeys(key, before) < 0);
 }
 
 /** What the records of one key say: its last write, and the last one that has a value. */
@@ -147,22 +157,29 @@ interface KeyState {
   readonly key: Buffer;
   last: RowRecord;
   lastPut: RowRecord | undefined;
+  isIndexed: boolean;
 }
 
 async function* latestRows(sort: ExternalSort): AsyncGenerator<KeyedRow | LostRow, void> {
+  for await (const state of keyStates(sort)) yield rowIn(state);
+}
+
+/** Leaves out the deleted keys. */
+async function* keyStates(sort: ExternalSort): AsyncGenerator<KeyState, void> {
   let state: KeyState | undefined;
   for await (const records of sort.sorted()) {
     for (const record of records.map(readRowRecord)) {
       if (state?.key.equals(record.key) !== true) {
-        if (state !== undefined && state.last.kind !== RECORD_KIND.delete) yield rowIn(state);
-        state = { key: record.key, last: record, lastPut: undefined };
+        if (state !== undefined && state.last.kind !== RECORD_KIND.delete) yield state;
+        state = { key: record.key, last: record, lastPut: undefined, isIndexed: false };
       }
+      state.isIndexed ||= record.lsn === INDEXED.lsn;
       if (record.lsn >= state.last.lsn) state.last = record;
       const isPut = record.kind === RECORD_KIND.text || record.kind === RECORD_KIND.binary;
       if (isPut && record.lsn >= (state.lastPut?.lsn ?? 0)) state.lastPut = record;
     }
   }
-  if (state !== undefined && state.last.kind !== RECORD_KIND.delete) yield rowIn(state);
+  if (state !== undefined && state.last.kind !== RECORD_KIND.delete) yield state;
 }
 
 function rowIn({ key: keyBytes, last, lastPut }: KeyState): KeyedRow | LostRow {

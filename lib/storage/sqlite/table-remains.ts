@@ -13,6 +13,8 @@ export interface KeyGap {
   readonly before: string | null;
 }
 
+export const ALL_KEYS: KeyGap = { after: null, before: null };
+
 /** Each member is undefined if damage hides it. */
 export interface TableSummary {
   readonly applied?: AppliedState | undefined;
@@ -51,7 +53,7 @@ export function summarizeTable(path: string): TableSummary {
  */
 export function* indexedKeysOf(path: string): Generator<string | KeyGap, void> {
   const database = unlessUnreadable(() => openReader(path));
-  if (database === undefined) return yield { after: null, before: null };
+  if (database === undefined) return yield ALL_KEYS;
   try {
     for (let from: Buffer = Buffer.alloc(0); ;) {
       const ahead = yield* keysWithin(database, from, END, 'ASC');

@@ -1,4 +1,13 @@
-import { closeSync, copyFileSync, openSync, readFileSync, readdirSync, rmSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  copyFileSync,
+  openSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { expect } from 'chai';
 import type { CommandContext } from '../../../lib/cli/command-context.ts';
 import { type Lacks, exportDirectory } from '../../../lib/cli/inspect/directory-export.ts';
@@ -16,7 +25,7 @@ import {
 } from '../../storage/verify/data-directory-under-test.ts';
 import { del, frame, put } from '../../storage/wal/wal-under-test.ts';
 import { TestCluster } from '../../support/cluster.ts';
-import { flipBit, offsetsOf } from '../../support/damage-row.ts';
+import { flipBit, flipKey, offsetsOf } from '../../support/damage-row.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { shiplog } from '../shiplog-process.ts';
 
@@ -141,14 +150,35 @@ describe('shiplog export --data-dir', () => {
     expect(await contentsOf(node.path)).to.deep.equal(before);
   });
 
-  it('names the keys that a flipped count of cells hides from SQLite too', async () => {
+  it('names the keys that a damaged count of cells hides from SQLite too', async () => {
     await dropLog();
     await node.stop();
     const offset = offsetsOf(table, valueOf(KEYS[600]!), 'table').at(-1)!;
     const countAt = offset - (offset % PAGE_BYTES) + 4;
-    flipBit(table, countAt, Math.floor(Math.log2(readFileSync(table)[countAt]!)));
+    const content = readFileSync(table);
+    content[countAt]! -= 1;
+    writeFileSync(table, content);
     const { keys, lacks } = await exported();
     expect([...keys, ...lacks!.keys].toSorted()).to.deep.equal(KEYS);
+  });
+
+  it('names a key whose place in its page points to another row', async () => {
+    await dropLog();
+    await node.stop();
+    const offset = offsetsOf(table, valueOf(KEYS[600]!), 'table').at(-1)!;
+    const pointersAt = offset - (offset % PAGE_BYTES) + 8;
+    const content = readFileSync(table);
+    content.copy(content, pointersAt, pointersAt + 2, pointersAt + 4);
+    writeFileSync(table, content);
+    expect((await exported()).lacks!.keys).to.have.length(1);
+  });
+
+  it('does not vouch for the names of the lost keys if the index lacks a sound row', async () => {
+    await dropLog();
+    await node.stop();
+    wipeLeafOf(KEYS[600]!, 'table');
+    flipKey(table, KEYS[100]!, 'index');
+    expect((await exported()).lacks!.keyRanges).to.deep.equal([{ after: null, before: null }]);
   });
 
   it('takes lost rows from the log, but gives a renewal no other value than its own', async () => {

@@ -27,13 +27,17 @@ export function* soundRowsOf(path: string): Generator<KeyedRow, void> {
     const bytes = freePages.has(number) ? undefined : pages.page(number);
     const leaf = bytes?.[0] === TABLE_LEAF ? unlessMalformed(() => new BtreePage(number, bytes)) : undefined;
     if (leaf === undefined) continue;
+    // A damaged pointer may lead to another cell, whose row must not count twice.
+    const keys = new Set<string>();
     for (let cell = 0; cell < leaf.cellCount; cell += 1) {
       const row = unlessMalformed(() => {
         leaf.goTo(cell);
         record.read(recordOf(leaf, pages), 0, leaf.recordBytes);
         return rowOf(record);
       });
-      if (row !== undefined) yield row;
+      if (row === undefined || keys.has(row.key)) continue;
+      keys.add(row.key);
+      yield row;
     }
   }
 }
