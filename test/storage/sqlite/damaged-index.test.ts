@@ -164,6 +164,13 @@ for (const isScanned of [true, false]) {
       expect(await failureOf(counting)).to.be.instanceOf(DamagedRowError);
     });
 
+    it("lists no expired value whose block's bound is too high", async () => {
+      await store.apply([log.write(put('b/1001', 'old', 1), put('b/1002', 'old', 1))]);
+      changeTable(path, 'UPDATE expiry_blocks SET earliest_ms = 9');
+      const { entries } = await list({ prefix: 'b/' }, { nowMs: 2, detail: 'value', limit: 2 });
+      expect(entries.map((entry) => (entry as { key: string }).key)).to.deep.equal(['b/1000', 'b/1003']);
+    });
+
     if (isScanned) {
       it('reads a key that is cut out of the index, and refuses to write it a second time', async () => {
         const key = cutPage('index');
