@@ -18,6 +18,7 @@ const EXCLUSIVE = new Set([
 ]);
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
+  'test/faults/bit-flips/bit-flips.long.test.ts',
   'test/compatibility/upgrades/installed-pair.nightly.test.ts',
   'test/repository/docs/docs.test.ts',
   'test/deployment/package/installed-package.nightly.test.ts',
