@@ -66,6 +66,15 @@ describe('a table that somebody has changed behind the back of its node', () => 
     expect((await replica.request('GET', '/metrics')).body).to.match(/^shiplog_table_repairs_total [1-9]/m);
   });
 
+  it('fetches a new copy for a flipped cluster id, which would go into its backups', async () => {
+    const [primary, replica] = await startPair();
+    await replica.stop();
+    changeTable(await replica.databasePath(), `UPDATE applied SET cluster_id = '${'0'.repeat(32)}'`);
+    await replica.restart();
+    await eventually(async () => !(await replica.databasePath()).includes('gen-000001'));
+    await expectEqual(primary, replica);
+  });
+
   it('is only reported if it differs from the primary with sound rows, and is replaced by a rejoin', async () => {
     const [primary, replica] = await startPair();
     await damageRow(replica, 'key77', 'forged');
