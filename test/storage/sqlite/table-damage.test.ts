@@ -205,6 +205,19 @@ describe('a damaged SQLite table', () => {
     expect([evictableBytes > 0, victims]).to.deep.equal([true, []]);
   });
 
+  it('makes no snapshot that lacks an idempotency record', async () => {
+    await whileClosed(() => {
+      const database = new SqliteDatabase(path);
+      const page = database.prepare("SELECT pgoffset FROM dbstat WHERE name = 'answers'").pluck().get();
+      database.close();
+      // The page's only cell goes with the lowest bit of its cell count.
+      flipBit(path, (page as number) + 4);
+    });
+    expect(await errorOf(store.exportSnapshot(join(directory, 'snapshot')))).to.be.instanceOf(
+      DamagedTableError,
+    );
+  });
+
   it('gives a retry no flipped result', () => {
     changeTable(path, "UPDATE answers SET outcome = '900'");
     expect(() => store.idempotencyRecordOf(Buffer.from(REQUEST_ID, 'hex'))).to.throw(DamagedTableError);
