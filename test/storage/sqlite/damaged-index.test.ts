@@ -102,6 +102,11 @@ for (const isScanned of [true, false]) {
       });
     }
 
+    it('refuses a listing in which a wrong name keeps its place in the order', async () => {
+      flipInKey('b/1309', 'index', 5, 1);
+      await expectRefusal(list({ prefix: 'b/' }));
+    });
+
     it('refuses a reverse listing that an entry ends early', async () => {
       flipInKey(KEY, 'index', 0, 1);
       await expectRefusal(list({ prefix: 'b/' }, { isReverse: true, delimiter: '-' }));
