@@ -230,8 +230,10 @@ export const LIMITS = {
   stopGraceMs: 5_000,
   /** The last upload to the archive may go on until this much of `cleanStopMs` has passed. */
   lastUploadMs: 9_000,
-  /** The default size of the row cache. */
-  cacheBytes: 64 * MIB,
+  /** The default size of the row cache inside an application. */
+  smallCacheBytes: 64 * MIB,
+  /** The row cache addresses its 4-byte words with 32 bits. */
+  cacheBytesMax: 16 * 1024 * MIB,
   membersMax: 1_000,
   /** The most addresses of former members that a node remembers. */
   formerUrlsMax: 16,

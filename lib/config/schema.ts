@@ -5,7 +5,7 @@
  * an environment variable (`SHIPLOG_DATA_DIR`) and a flag (`--data-dir`).
  */
 import { GIB, LIMITS, MIB } from '../base/limits.ts';
-import { memoryScale } from '../env/memory-limit.ts';
+import { defaultCacheBytes } from '../env/memory-limit.ts';
 import { strongerAck } from '../protocol/ack-level.ts';
 import { isLoopback } from '../protocol/node-url.ts';
 import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../protocol/queues-document.ts';
@@ -247,10 +247,10 @@ export const OPTIONS = {
   }),
 
   cacheBytes: option({
-    type: size(0, 16 * GIB),
-    fallback: LIMITS.cacheBytes * memoryScale(),
+    type: size(0, LIMITS.cacheBytesMax),
+    fallback: defaultCacheBytes(),
     group: 'node',
-    description: 'memory for caching recently read keys; 0 turns the cache off',
+    description: 'the most memory for caching keys; 0 turns the cache off',
   }),
 
   arbiter: optional({

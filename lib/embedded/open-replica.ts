@@ -7,8 +7,8 @@ import { ShiplogError } from '../base/errors.ts';
 import { fetchOver } from '../client/admin/fetch-over.ts';
 import { Nodes } from '../client/nodes.ts';
 import { type Logger, SILENT_LOGGER } from '../env/observe/logger.ts';
-import { composeConfig } from '../config/load.ts';
 import type { Config } from '../config/schema.ts';
+import { embeddedConfig } from './embedded-config.ts';
 import { Replica } from './replica.ts';
 import { checkRuntime } from './runtime-check.ts';
 import { untilReadable } from './until-readable.ts';
@@ -46,7 +46,7 @@ export async function openReplica({
   if (!flags.follow || !flags.dataDir) {
     throw new ShiplogError('bad-config', 'a replica needs follow and dataDir');
   }
-  const config = composeConfig({ environment: {}, flags: { port: 0, ...flags } }, undefined).values;
+  const config = embeddedConfig({ flags: { port: 0, ...flags } });
   const name =
     config.name ?? `${hostname()}-${basename(config.dataDir)}`.replaceAll(/[^\w.-]/g, '-').slice(0, 64);
   checkRuntime("use connect from 'shiplog' instead of openReplica");

@@ -1,5 +1,5 @@
 import { totalmem } from 'node:os';
-import { MIB } from '../base/limits.ts';
+import { LIMITS, MIB } from '../base/limits.ts';
 
 /** The factor by which a node shrinks its caches and its backlog, so that they fit into a small memory. */
 export type MemoryScale = 1 | 0.5 | 0.25;
@@ -16,4 +16,15 @@ export function memoryLimitBytes(): number {
 
 export function memoryScale(limitBytes = memoryLimitBytes()): MemoryScale {
   return limitBytes >= AMPLE_BYTES ? 1 : limitBytes >= MODERATE_BYTES ? 0.5 : 0.25;
+}
+
+/** The size of the row cache in a process that is not only a node. */
+export function smallCacheBytes(limitBytes = memoryLimitBytes()): number {
+  return LIMITS.smallCacheBytes * memoryScale(limitBytes);
+}
+
+/** A quarter of the memory, as far as the rest of the node leaves that. */
+export function defaultCacheBytes(limitBytes = memoryLimitBytes()): number {
+  const shareBytes = Math.min(limitBytes / 4, (limitBytes - AMPLE_BYTES) / 2, LIMITS.cacheBytesMax);
+  return Math.max(Math.floor(shareBytes / MIB) * MIB, smallCacheBytes(limitBytes));
 }

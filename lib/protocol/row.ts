@@ -10,7 +10,7 @@
  * The log (storage/wal/FORMAT.md) needs no LSN per put, because its operations are numbered consecutively.
  * A row without an expiry is permanent.
  *
- * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/row-cache (memory),
+ * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/cache (memory),
  * storage/table/table-digest (SHA-256) and storage/sqlite/row-columns (SQLite).
  */
 import type { PutOperation } from './operation.ts';

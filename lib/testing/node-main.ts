@@ -10,9 +10,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isShiplogError, messageOf } from '../base/errors.ts';
 import { SILENT_LOGGER } from '../env/observe/logger.ts';
-import { composeConfig } from '../config/load.ts';
 import { checkRuntime } from '../embedded/runtime-check.ts';
 import type { NodeReport } from './node-report.ts';
+import { embeddedConfig } from '../embedded/embedded-config.ts';
 
 /** The process exits this long after a request to stop, even if the node has not stopped cleanly. */
 const STOP_TIMEOUT_MS = 2_000;
@@ -44,7 +44,7 @@ async function serveUntilStopped(options: string): Promise<void> {
   const { startEmbeddedNode } = await import('../embedded/embedded-node.ts');
   const flags = { port: 0, dataDir: createDirectory() };
   // The options are read like a configuration file, so that errors name them in camel case and not as flags.
-  const config = composeConfig({ environment: {}, flags, file: 'options' }, options).values;
+  const config = embeddedConfig({ flags, file: 'options' }, options);
   const node = await startEmbeddedNode(config, config.name ?? 'test', SILENT_LOGGER);
   report({ kind: 'listening', url: node.url });
   const failure = await Promise.race([stopRequest, node.failed]);

@@ -13,6 +13,7 @@ import { type KeyedRow, type StoredRow, digestOfRow, rowOf } from '../../lib/pro
 import { type ValueDocument, valueDocumentOf, valueInDocument } from '../../lib/protocol/value.ts';
 import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
 import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
+import { scannedRowsOf } from '../../lib/storage/table/cache/cache-fill.ts';
 import { addDigests, formatDigest } from '../../lib/storage/table/rolling-digest.ts';
 import type { ScanName, ScanRequest, ScanResult } from '../../lib/storage/table/scans.ts';
 import type {
@@ -20,6 +21,7 @@ import type {
   DueKey,
   PrefixSizes,
   RowsCheck,
+  ScannedRows,
   SnapshotFile,
   Store,
   TableCopy,
@@ -220,11 +222,17 @@ export class MemoryStore implements Store {
     }
   }
 
-  async checkRows(): Promise<RowsCheck | undefined> {
+  async checkRows(onRows?: (rows: ScannedRows) => void): Promise<RowsCheck | undefined> {
     this.#assertOpen();
     await nextTurn(this.#options.clock);
     this.#assertOpen();
     const { rows, digestChange } = this.#newest;
+    onRows?.(
+      scannedRowsOf(
+        Array.from(rows, ([key, row]) => ({ key, ...row })),
+        this.applied.lsn,
+      ),
+    );
     const sum = sumOf(rows);
     const isSound =
       this.#digestBase === undefined ? null : sum === addDigests(this.#digestBase, digestChange);

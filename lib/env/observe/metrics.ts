@@ -162,6 +162,8 @@ export interface NodeGauges {
   /** Null until the keys have been counted. */
   readonly keyCount: number | null;
   readonly tableBytes: number;
+  readonly cacheBytes: number;
+  readonly isCacheComplete: boolean;
   readonly salvageFileCount: number;
   /** The disk space that the SQLite database and the write-ahead log use together. */
   readonly diskUsedBytes: number;

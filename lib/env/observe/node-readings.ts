@@ -31,6 +31,8 @@ export function nodeReadings(node: NodeGauges): readonly MetricReading[] {
       node.keyCount,
     ],
     ['shiplog_table_bytes', 'Bytes of the table, with its indexes.', node.tableBytes],
+    ['shiplog_cache_bytes', 'Bytes of memory that the read cache uses.', node.cacheBytes],
+    ['shiplog_cache_complete', '1 if the read cache has the whole table.', Number(node.isCacheComplete)],
     [
       'shiplog_salvage_files',
       'Files with writes that a failover left behind, and that wait for a decision.',

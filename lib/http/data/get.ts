@@ -163,17 +163,16 @@ function rowOf(found: ReadResult | undefined): Row | undefined {
 /** Creates no string. Returns null if the key is known to be missing, and undefined on a cache miss. */
 function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
-  const offset = hot?.rows.find(key.bytes, key.start, key.end);
-  if (hot === undefined || offset === undefined) return undefined;
-  const { rows, history } = hot;
+  const row = hot?.rows.find(key.bytes, key.start, key.end);
+  if (hot === undefined || row === undefined) return undefined;
   hot.noteRead();
-  if (rows.isAbsentAt(offset)) return null;
-  const expiresAtMs = rows.expiresAtMsAt(offset);
-  const range = { bytes: rows.bytes, start: rows.valueStartAt(offset), end: rows.valueEndAt(offset) };
+  if (row.isAbsent) return null;
+  const { expiresAtMs } = row;
+  const range = { bytes: row.bytes, start: row.valueStart, end: row.valueEnd };
   return {
     // A range of text keeps the shape of all other ranges, so the code that copies it stays optimized.
-    value: rows.isBinaryAt(offset) ? { ...range, isBinary: true } : range,
-    position: history.positionOf(rows.lsnAt(offset)),
+    value: row.isBinary ? { ...range, isBinary: true } : range,
+    position: hot.history.positionOf(row.lsn),
     expiresAtMs: expiresAtMs === null ? null : hot.timeOfDay.shownDeadline(expiresAtMs),
   };
 }

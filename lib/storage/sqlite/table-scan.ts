@@ -4,6 +4,7 @@
  * slices, so it blocks no checkpoint.
  */
 import type { Database, Statement } from 'better-sqlite3';
+import type { KeyedRow } from '../../protocol/row.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowsCheck } from '../table/store.ts';
 import {
@@ -57,15 +58,16 @@ export class TableScan {
 
   /**
    * Reads the next slice, and returns the result after the last one.
+   * @param soundRows receives the slice's rows, except for damaged ones.
    * @throws DamagedTableError
    */
-  next(): RowsCheck | undefined {
+  next(soundRows?: KeyedRow[]): RowsCheck | undefined {
     if (this.#checkedRecordLsn !== undefined) {
       this.#checkedRecordLsn = checkRequestIds(this.#database, this.#checkedRecordLsn);
       if (this.#checkedRecordLsn !== undefined) return undefined;
     }
     if (!this.#index.hasAllEntries) this.#index.addEntries();
-    if (!this.#index.hasAllEntries || !this.#readRows()) return undefined;
+    if (!this.#index.hasAllEntries || !this.#readRows(soundRows)) return undefined;
     if (!this.#index.isMatch) throw damagedIndex();
     const isSound = this.#digest.endScan();
     return {
@@ -87,7 +89,7 @@ export class TableScan {
   }
 
   /** Returns true at the end of the table. */
-  #readRows(): boolean {
+  #readRows(soundRows: KeyedRow[] | undefined): boolean {
     let rowCount = 0;
     let length = 0;
     let isAtEnd = true;
@@ -97,10 +99,9 @@ export class TableScan {
     )) {
       if (rowId <= this.#digest.scannedRowId) throw new DamagedTableError('its rows are out of order');
       this.#index.removeRow(key, rowId);
-      const digest = unlessDamaged(
-        () => checkedDigest({ key, value, lsn, expiresAtMs }, checksum),
-        undefined,
-      );
+      const row = { key, value, lsn, expiresAtMs };
+      const digest = unlessDamaged(() => checkedDigest(row, checksum), undefined);
+      if (digest !== undefined) soundRows?.push(row);
       this.#digest.scan(rowId, digest);
       this.#aids?.hints.add(key, rowId);
       if (digest === undefined && this.#damagedKeys.length <= DAMAGED_KEYS_MAX) this.#damagedKeys.push(key);

@@ -22,7 +22,7 @@ import type { VisibleTable } from './visible-table.ts';
 
 export interface TableHealthOptions {
   readonly store: Store;
-  readonly table: Pick<VisibleTable, 'storedRow'>;
+  readonly table: Pick<VisibleTable, 'storedRow' | 'cacheFill'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly scrubIntervalMs: number;
@@ -68,6 +68,7 @@ export class TableHealth {
     this.#agreement = new TableAgreement(options.history);
     this.#scrubber = new TableScrubber({
       store,
+      cacheFill: options.table.cacheFill,
       clock,
       intervalMs: scrubIntervalMs,
       onChecked: (check) => this.#noteCheck(check),
@@ -155,6 +156,7 @@ export class TableHealth {
   /** Call this after every transaction. */
   noteApplied(): void {
     const { rollingDigest } = this.#options.store;
+    if (this.#options.table.cacheFill.wantsScan) this.#scrubber.scanSoon();
     if (this.#hasDigest && rollingDigest === undefined) this.#regainDigest();
     this.#hasDigest = rollingDigest !== undefined;
     if (rollingDigest === undefined) return;

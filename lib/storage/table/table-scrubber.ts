@@ -1,12 +1,16 @@
 /**
  * Scans the whole table slowly and repeatedly, to find rows that another program or the disk has changed (see
  * rolling-digest.ts). Finding them early matters: the repair needs a node that is still healthy.
+ *
+ * The same scans fill the row cache. While one does, it does not pause.
  */
 import { type Clock, sleep } from '../../env/time/clock.ts';
+import type { CacheFill } from './cache/cache-fill.ts';
 import type { RowsCheck, Store } from './store.ts';
 
 export interface TableScrubberOptions {
   readonly store: Pick<Store, 'checkRows'>;
+  readonly cacheFill: CacheFill;
   readonly clock: Clock;
   /** The pause between two scans. With 0, the table is scanned only on request. */
   readonly intervalMs: number;
@@ -85,19 +89,22 @@ export class TableScrubber {
   }
 
   async #readAll(): Promise<RowsCheck> {
-    const { store, clock, onChecked, onUnreadable } = this.#options;
+    const { store, cacheFill, clock, onChecked, onUnreadable } = this.#options;
     const { signal } = this.#stopping;
+    cacheFill.beginScan();
     try {
       for (;;) {
         signal.throwIfAborted();
-        const check = await store.checkRows();
+        const check = await store.checkRows(cacheFill.wantsRows ? (rows) => cacheFill.keep(rows) : undefined);
         if (check !== undefined) {
+          cacheFill.endScan();
           onChecked(check);
           return check;
         }
-        if (this.#waiterCount === 0) await sleep(clock, PAUSE_MS, signal);
+        if (this.#waiterCount === 0 && !cacheFill.wantsRows) await sleep(clock, PAUSE_MS, signal);
       }
     } catch (error) {
+      cacheFill.failScan();
       if (!signal.aborted) onUnreadable(error);
       throw error;
     }

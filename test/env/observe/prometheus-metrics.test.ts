@@ -20,6 +20,8 @@ const GAUGES: NodeGauges = {
   segmentCount: 2,
   keyCount: 12,
   tableBytes: 200,
+  cacheBytes: 300,
+  isCacheComplete: true,
   salvageFileCount: 1,
   diskUsedBytes: 1100,
   clockOffsetMs: 0,

@@ -10,12 +10,12 @@ import type {
   WriteRequest,
   WriteResult,
 } from '../../../lib/services/write-api.ts';
-import type { HotReads } from '../../../lib/storage/hot-reads.ts';
+import type { CachedRow, HotReads } from '../../../lib/storage/hot-reads.ts';
 import type { ReadResult } from '../../../lib/services/read-api.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { textOf, valueOfRange } from '../../../lib/protocol/operation-codec.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
-import { RowCache } from '../../../lib/storage/table/row-cache.ts';
+import { RowCache } from '../../../lib/storage/table/cache/row-cache.ts';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
 import type { TestServer } from '../test-server.ts';
 
@@ -151,13 +151,13 @@ function countOf(operation: RequestedOperation): { readonly count?: string } {
 /** Every second row that there is has been read before. */
 class StillRows extends RowCache {
   constructor() {
-    super(1_000_000, () => 0);
+    super(4_000_000, () => 0);
   }
 
-  override find(source: Uint8Array, start: number, end: number): number | undefined {
+  override find(source: Uint8Array, start: number, end: number): CachedRow | undefined {
     const key = Buffer.from(source).toString('latin1', start, end);
     const { lsn } = positionOf(key);
-    if (lsn % 2 === 0 && !NOT_FOUND.test(key)) {
+    if (lsn % 2 === 0 && !NOT_FOUND.test(key) && super.find(source, start, end) === undefined) {
       this.keep(Buffer.from(key), 0, key.length, hashOfKey(source, start, end), {
         value: valueOf(key),
         lsn,

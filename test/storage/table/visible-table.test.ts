@@ -50,14 +50,13 @@ describe('VisibleTable', () => {
     const test = await CommitUnderTest.create();
     const key = Buffer.from('key');
     const valueInMemory = (): string | null | undefined => {
-      const { cachedRows } = test.table;
-      const place = cachedRows.find(key, 0, key.length);
-      if (place === undefined || cachedRows.isAbsentAt(place)) return place === undefined ? undefined : null;
-      return cachedRows.bytes.toString('utf8', cachedRows.valueStartAt(place), cachedRows.valueEndAt(place));
+      const found = test.table.cachedRows.find(key, 0, key.length);
+      return found?.isAbsent ? null : found?.bytes.toString('utf8', found.valueStart, found.valueEnd);
     };
     await test.clock.until(test.put('key', 'a'));
     await test.clock.settle();
-    expect(valueInMemory(), 'nobody has read it').to.equal(undefined);
+    expect(valueInMemory(), 'written').to.equal('a');
+    test.table.cachedRows.clear();
     expect(test.table.get('key')?.value).to.equal('a');
     expect(valueInMemory()).to.equal('a');
     const applies = new Gate();

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { DataOperation } from '../../../lib/protocol/operation.ts';
-import { OperationCursor, encodeOperations } from '../../../lib/protocol/operation-codec.ts';
-import type { StoredRow } from '../../../lib/protocol/row.ts';
-import { type Value, copyValue, isSameValue } from '../../../lib/protocol/value.ts';
-import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';
-import { RowCache } from '../../../lib/storage/table/row-cache.ts';
-import { BINARY, binaryValue } from '../../support/binary-values.ts';
+import { MIB } from '../../../../lib/base/limits.ts';
+import type { DataOperation } from '../../../../lib/protocol/operation.ts';
+import { OperationCursor, encodeOperations } from '../../../../lib/protocol/operation-codec.ts';
+import type { StoredRow } from '../../../../lib/protocol/row.ts';
+import { type Value, copyValue, isSameValue } from '../../../../lib/protocol/value.ts';
+import { hashOfKey } from '../../../../lib/storage/table/key-hash.ts';
+import { RowCache } from '../../../../lib/storage/table/cache/row-cache.ts';
+import { BINARY, binaryValue } from '../../../support/binary-values.ts';
 
 const row = (value: Value, lsn = 1, expiresAtMs: number | null = null): StoredRow => ({
   value,
@@ -16,10 +17,10 @@ const row = (value: Value, lsn = 1, expiresAtMs: number | null = null): StoredRo
 
 /** The cache, asked in texts. */
 class TextCache {
-  readonly #cache: RowCache;
+  readonly cache: RowCache;
 
   constructor(bytesMax: number) {
-    this.#cache = new RowCache(bytesMax, () => 0);
+    this.cache = new RowCache(bytesMax, () => 0);
   }
 
   /** Offers the row twice if need be, so that a full cache takes it too. */
@@ -31,31 +32,21 @@ class TextCache {
   offer(key: string, row?: StoredRow): void {
     this.drop(key);
     const bytes = Buffer.from(key);
-    this.#cache.keep(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length), row);
+    this.cache.keep(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length), row);
   }
 
   get(key: string): StoredRow | null | undefined {
     const bytes = Buffer.from(key);
-    return this.#cache.get(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length));
+    return this.cache.get(bytes, 0, bytes.length, hashOfKey(bytes, 0, bytes.length));
   }
 
   /** As of a request. */
   find(key: string): StoredRow | undefined {
     const source = Buffer.from(`GET /get/${key} HTTP/1.1`);
-    const cache = this.#cache;
-    const place = cache.find(source, 9, source.length - 9);
-    return place === undefined
-      ? undefined
-      : {
-          value: copyValue(
-            cache.bytes,
-            cache.valueStartAt(place),
-            cache.valueEndAt(place),
-            cache.isBinaryAt(place),
-          ),
-          lsn: cache.lsnAt(place),
-          expiresAtMs: cache.expiresAtMsAt(place),
-        };
+    const found = this.cache.find(source, 9, source.length - 9);
+    if (found === undefined) return undefined;
+    const { bytes, valueStart, valueEnd, isBinary, lsn, expiresAtMs } = found;
+    return { value: copyValue(bytes, valueStart, valueEnd, isBinary), lsn, expiresAtMs };
   }
 
   update(key: string, { value, lsn, expiresAtMs }: StoredRow): void {
@@ -70,7 +61,7 @@ class TextCache {
     const bytes = Buffer.concat([Buffer.from('before'), encodeOperations([operation])]);
     const cursor = new OperationCursor(bytes, 6);
     cursor.next();
-    this.#cache.update(bytes, cursor, hashOfKey(bytes, cursor.keyStart, cursor.valueStart), lsn);
+    this.cache.update(bytes, cursor, hashOfKey(bytes, cursor.keyStart, cursor.valueStart), lsn);
   }
 }
 
@@ -86,7 +77,7 @@ describe('RowCache', () => {
   });
 
   it('tells binary values from texts of the same size, and changes no value that it has returned', () => {
-    const cache = new TextCache(10_000_000);
+    const cache = new TextCache(20_000_000);
     for (const binary of [BINARY, Buffer.alloc(2 ** 20 - 32, 0xff)]) {
       const text = 'x'.repeat(binary.length);
       cache.keep('a', row(binary));
@@ -179,28 +170,79 @@ describe('RowCache', () => {
   });
 
   it('finds the same after keys were fetched ahead, whether it has them or not, and counts no read for that', () => {
-    for (const bytesMax of [0, 1_024, 100_000]) {
+    for (const bytesMax of [0, 2_048, 100_000]) {
       const cache = new RowCache(bytesMax, () => 0);
       const keys = Buffer.from('abcdefghijklmnopqrstuvwxyz');
       const ends = Uint32Array.from({ length: keys.length + 1 }, (_, index) => index);
       for (let index = 0; index < keys.length; index += 2) {
         cache.keep(keys, index, index + 1, hashOfKey(keys, index, index + 1), row('v'.repeat(index)));
       }
-      const memory = Buffer.from(cache.bytes);
       cache.prefetch(keys, ends, keys.length);
-      expect([cache.readCount, cache.bytes.equals(memory)]).to.deep.equal([0, true]);
+      expect(cache.readCount).to.equal(0);
       expect(cache.get(keys, 24, 25, hashOfKey(keys, 24, 25))).to.deep.equal(
         bytesMax === 0 ? undefined : row('v'.repeat(24)),
       );
     }
   });
 
-  it('forgets next to none of its rows while it has room for all', () => {
-    const cache = new TextCache(64_000_000);
-    const keys = Array.from({ length: 48_000 }, (_, index) => `key${index}`);
-    for (const key of keys) cache.keep(key, row('v'));
-    for (const key of keys) if (cache.get(key) === undefined) cache.keep(key, row('v'));
-    expect(keys.filter((key) => cache.get(key) === undefined).length).to.be.below(keys.length / 5_000);
+  it('loses no row while it has room, and takes little more than they need, as their sizes change', () => {
+    const cache = new TextCache(1_024 * MIB);
+    const keys = Array.from({ length: 20_000 }, (_, index) => `key${index}`);
+    const valueOf = (index: number, round: number): string =>
+      'v'.repeat(1_000 + ((index + 10 * round) % 100));
+    for (const [index, key] of keys.entries()) cache.update(key, row(valueOf(index, 0)));
+    for (let round = 1; round <= 10; round += 1) {
+      for (let index = 0; index < keys.length; index += 2)
+        cache.update(keys[index]!, row(valueOf(index, round)));
+    }
+    expect(keys.filter((key, index) => cache.get(key)?.value !== valueOf(index, 0))).to.deep.equal([]);
+    expect(cache.cache.lossCount).to.equal(0);
+    expect(cache.cache.sizeBytes).to.be.within(20 * MIB, 48 * MIB);
+  });
+
+  it('gives its memory back as rows are deleted', () => {
+    const cache = new TextCache(1_024 * MIB);
+    const keys = Array.from({ length: 1_000 }, (_, index) => `key${index}`);
+    for (const key of keys) cache.update(key, row('v'.repeat(100_000)));
+    const buffers = new Set(
+      keys.map((key) => cache.cache.find(Buffer.from(key), 0, key.length)!.bytes.buffer),
+    );
+    for (const key of keys.filter((_, index) => index % 20 !== 0)) cache.drop(key);
+    expect([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).to.be.below(32 * MIB);
+    expect(keys.filter((key) => cache.get(key) !== undefined)).to.have.length(50);
+  });
+
+  it('does not grow with reads of missing keys, and keeps one that is read again', () => {
+    const cache = new TextCache(1_024 * MIB);
+    cache.keep('hot');
+    for (let index = 0; index < 50_000; index += 1) {
+      cache.offer(String(index).padEnd(1_000));
+      if (index % 1_000 === 0) expect(cache.get('hot')).to.equal(null);
+    }
+    expect(cache.cache.sizeBytes).to.be.below(26 * MIB);
+    expect(cache.cache.lossCount).to.equal(0);
+  });
+
+  it('tells keys with one hash apart, and takes only so many', () => {
+    const cache = new RowCache(MIB, () => 0);
+    const keys = Array.from({ length: 400 }, (_, index) => Buffer.from(String(index)));
+    for (const key of keys) cache.keep(key, 0, key.length, 7, row(String(key)));
+    const found = keys.map((key) => cache.get(key, 0, key.length, 7)?.value);
+    expect(found).to.deep.equal(keys.map((key, index) => (index <= 256 ? String(key) : undefined)));
+  });
+
+  it('comes to hold the keys that are read most, within its limit', () => {
+    const cache = new TextCache(200_000);
+    const keys = Array.from({ length: 10_000 }, (_, index) => `k${index}`);
+    for (const key of keys) cache.update(key, row('x'.repeat(50)));
+    const hotKeys = keys.slice(-800);
+    for (let round = 0; round < 20; round += 1) {
+      for (const key of [...hotKeys, ...keys.slice(400 * round, 400 * (round + 1))]) {
+        if (cache.get(key) === undefined) cache.keep(key, row('x'.repeat(50)));
+      }
+      expect(cache.cache.sizeBytes).to.be.below(200_000);
+    }
+    expect(hotKeys.filter((key) => cache.get(key) === undefined)).to.deep.equal([]);
   });
 
   it('holds about as much as it may, and keeps what is read', () => {
@@ -212,23 +254,26 @@ describe('RowCache', () => {
       expect(cache.get('hot'), `after ${index} others`).to.deep.equal(row('1'));
     }
     for (let index = 0; index < 1_000; index += 1) if (cache.get(`k${index}`) !== undefined) held += 1;
-    // A row takes 76 bytes, and the index at most a quarter of all.
-    expect(held).to.be.within(100, 20_000 / 76);
+    // A row takes 80 bytes, and its slot in the index at least 13.
+    expect(held).to.be.within(100, 20_000 / 93);
   });
 
   it('loses no row to a scan once it is full, but takes a key that misses twice', () => {
     const cache = new TextCache(20_000);
     const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
     for (const key of keys) cache.keep(key, row('x'.repeat(50)));
+    const held = keys.filter((key) => cache.get(key) !== undefined);
     for (let index = 0; index < 10_000; index += 1) cache.offer(`scanned${index}`, row('x'.repeat(50)));
-    expect(keys.slice(-100).filter((key) => cache.get(key) === undefined)).to.deep.equal([]);
+    expect(held.filter((key) => cache.get(key) !== undefined))
+      .to.deep.equal(held)
+      .and.have.length.above(100);
     cache.offer('hot', row('1'));
     expect(cache.get('hot')).to.equal(undefined);
     cache.offer('hot', row('1'));
     expect(cache.get('hot')).to.deep.equal(row('1'));
   });
 
-  it('keeps no row that would take a quarter of it, and none at all without room', () => {
+  it('keeps no row that would take a sixteenth of it, and none at all without room', () => {
     const cache = new TextCache(2_000);
     cache.keep('large', row('x'.repeat(500)));
     expect(cache.get('large')).to.equal(undefined);
@@ -239,8 +284,9 @@ describe('RowCache', () => {
     expect(none.find('a')).to.equal(undefined);
   });
 
-  it('updates cached rows of any size, and adds no others', () => {
+  it('updates cached rows of any size, and adds no others once it is full', () => {
     const cache = new TextCache(10_000);
+    for (let index = 0; index < 1_000; index += 1) cache.update(`k${index}`, row(''));
     cache.update('a', row('1'));
     expect(cache.get('a')).to.equal(undefined);
     cache.keep('a', row('1'));
