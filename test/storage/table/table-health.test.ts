@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import type { RowCache } from '../../../lib/storage/table/cache/row-cache.ts';
 import { promote, promotionEvents, threeNodes } from '../../cluster/promotion/three-nodes.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 
@@ -25,6 +26,8 @@ describe('a table that is watched', () => {
   it('is reported within three heartbeats where a replica applies a wrong value, and can be replaced', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     await damage(cluster, primary, replica);
+    expect(replica.get('key7'), 'the cache has what the log says').to.equal('right');
+    (replica.node.reads.hotReads()!.rows as RowCache).clear();
     expect(replica.get('key7')).to.equal('righ?');
     const { table, positions } = replica.node.report.status();
     expect(table).to.include({

@@ -115,6 +115,7 @@ describe('filling the row cache', () => {
       for (let round = 0; round < 3; round += 1) {
         table.cachedRows.clear();
         await table.appliedThrough(table.visible.lsn);
+        expect(table.cacheFill.wantsScan).to.equal(true);
         const scan = scrubber.check();
         do {
           write(...Array.from({ length: 20 }, operationOf));
