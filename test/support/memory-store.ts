@@ -172,8 +172,10 @@ export class MemoryStore implements Store {
     return new MemoryStore(this.#options, [...this.#states]);
   }
 
-  prefetch(): undefined {
-    return undefined;
+  readonly isCold = false;
+
+  prefetch(): Promise<void> {
+    return Promise.resolve();
   }
 
   get(key: string): StoredRow | undefined {

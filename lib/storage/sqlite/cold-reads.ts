@@ -47,12 +47,12 @@ export class ColdReads {
     if (!this.#isCold) this.#addSamples(durationMs, 1);
   }
 
-  /**
-   * Loads the keys' rows into memory in a worker thread, or returns undefined if reads are fast anyway. The
-   * promise never rejects: the read that follows reports any error.
-   */
-  prefetch(keys: readonly string[]): Promise<void> | undefined {
-    if (!this.#isCold) return undefined;
+  get isCold(): boolean {
+    return this.#isCold;
+  }
+
+  /** Loads the keys' rows into memory in a worker thread. It never rejects: the read that follows reports any error. */
+  prefetch(keys: readonly string[]): Promise<void> {
     if (this.#next === undefined || this.#next.keys.length >= KEYS_PER_CALL) {
       const collected: string[] = [];
       const turnEnded = new Promise<void>((resolve) => this.#options.clock.defer(resolve));

@@ -33,16 +33,16 @@ describe('reads from a cold disk', () => {
     const { reads, noteReads } = coldReadsUnderTest();
     noteReads(100, 0.005);
     noteReads(1, 500);
-    expect(reads.prefetch(['key'])).to.equal(undefined);
+    expect(reads.isCold).to.equal(false);
   });
 
   it('go to the thread once several were slow, those of one turn together', async () => {
     const { clock, thread, reads, noteReads } = coldReadsUnderTest();
     noteReads(5, 2);
-    await clock.until(Promise.all([reads.prefetch(['a'])!, reads.prefetch(['b', 'c'])!]));
+    await clock.until(Promise.all([reads.prefetch(['a']), reads.prefetch(['b', 'c'])]));
     expect(thread.reads).to.deep.equal([['a', 'b', 'c']]);
     noteReads(100, 0.005);
-    expect(reads.prefetch(['d']), 'prefetched rows are always fast').to.not.equal(undefined);
+    expect(reads.isCold, 'prefetched rows are always fast').to.equal(true);
   });
 
   for (const [memoryScale, expected] of [
@@ -56,7 +56,7 @@ describe('reads from a cold disk', () => {
       const threadCounts = [];
       for (const keyCount of [64, 64, 64, 64, 64, 1]) {
         const keys = MANY_KEYS.slice(0, keyCount);
-        await clock.until(Promise.all(keys.map((key) => reads.prefetch([key])!)));
+        await clock.until(Promise.all(keys.map((key) => reads.prefetch([key]))));
         expect(thread.reads.splice(0).flat()).to.deep.equal(keys);
         threadCounts.push(new Set(thread.indexes.splice(0)).size);
       }
@@ -72,8 +72,8 @@ describe('reads from a cold disk', () => {
       const { clock, thread, reads, noteReads } = coldReadsUnderTest();
       noteReads(5, 2);
       thread.result = result;
-      await clock.until(reads.prefetch(MANY_KEYS)!);
-      expect(reads.prefetch(['key'])).to.equal(undefined);
+      await clock.until(reads.prefetch(MANY_KEYS));
+      expect(reads.isCold).to.equal(false);
     });
   }
 });

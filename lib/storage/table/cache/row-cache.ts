@@ -90,11 +90,16 @@ export class RowCache implements CachedRows {
 
   /** Returns the cached row, null if the key is cached as missing, or undefined on a cache miss. */
   get(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
-    const entry = this.#read(source, start, end, hash);
-    if (entry === undefined) return undefined;
-    if (entry.isAbsent) return null;
-    const value = copyValue(entry.bytes, entry.valueStart, entry.valueEnd, entry.isBinary);
-    return { value, lsn: entry.lsn, expiresAtMs: entry.expiresAtMs };
+    return rowOf(this.#read(source, start, end, hash));
+  }
+
+  /** Works like `get`, but does not count as a read, so it keeps no row from eviction. */
+  peek(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
+    return rowOf(this.#locate(source, start, end, hash));
+  }
+
+  has(source: Uint8Array, start: number, end: number, hash: number): boolean {
+    return this.#locate(source, start, end, hash) !== undefined;
   }
 
   find(source: Uint8Array, start: number, end: number): CachedRow | undefined {
@@ -160,12 +165,6 @@ export class RowCache implements CachedRows {
       source.copy(entry.bytes, entry.keyStart, keyStart, end);
     }
     this.#clean(Math.max(oldSize, entry === undefined ? 0 : size));
-  }
-
-  /** Offers a row that a scan has read, unless its key is cached. */
-  fill(source: Buffer, put: OperationCursor, hash: number, lsn: number): void {
-    if (this.#locate(source, put.keyStart, put.valueStart, hash) === undefined)
-      this.update(source, put, hash, lsn);
   }
 
   /** Leaves the memory to the garbage collector, because freeing it here would block. */
@@ -258,4 +257,11 @@ export class RowCache implements CachedRows {
     this.#lossCount += 1;
     this.#onEvicted();
   }
+}
+
+function rowOf(entry: CacheEntry | undefined): StoredRow | null | undefined {
+  if (entry === undefined) return undefined;
+  if (entry.isAbsent) return null;
+  const value = copyValue(entry.bytes, entry.valueStart, entry.valueEnd, entry.isBinary);
+  return { value, lsn: entry.lsn, expiresAtMs: entry.expiresAtMs };
 }

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { spy } from 'sinon';
+import { spy, stub } from 'sinon';
 import { KIB, MIB } from '../../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../../lib/env/observe/logger.ts';
 import { RealClock } from '../../../../lib/env/time/real-clock.ts';
@@ -174,6 +174,17 @@ describe('filling the row cache', () => {
     expect(table.cacheFill.wantsScan).to.equal(true);
     await scrubber.check();
     expect([table.cacheFill.isComplete, missCount()]).to.deep.equal([true, 0]);
+  });
+
+  it('spares the disk for cached keys, also in reads for a write', async () => {
+    start(64 * MIB);
+    table.get('key1');
+    stub(store, 'isCold').get(() => true);
+    const [prefetch, get] = [stub(store, 'prefetch').resolves(), spy(store, 'get')];
+    expect(table.prefetch(['key1'])).to.equal(undefined);
+    await table.prefetch(['key1', 'key2']);
+    expect(prefetch.args).to.deep.equal([[['key2']]]);
+    expect([table.storedRow('key1'), get.callCount]).to.deep.equal([model.get('key1'), 0]);
   });
 
   it('drops the rows of a scan that has found the table damaged, and asks for no other', async () => {
