@@ -86,8 +86,9 @@ export class CacheIndex {
     slots[gap + 1] = 0;
     this.#counts[shard]! -= 1;
     const slotCount = slots.length / SLOT_WORDS;
-    if (slotCount > SLOTS_MIN && this.#counts[shard]! < LOAD_MIN * slotCount)
+    if (slotCount > SLOTS_MIN && this.#counts[shard]! < LOAD_MIN * slotCount) {
       this.#resize(shard, slots.length / 2);
+    }
   }
 
   #resize(shard: number, wordCount: number): void {

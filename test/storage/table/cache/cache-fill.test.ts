@@ -78,8 +78,9 @@ describe('filling the row cache', () => {
     for (const [index, operation] of operations.entries()) {
       const lsn = batch.firstLsn + index;
       if (operation.kind !== 'put') model.delete(operation.key);
-      else
+      else {
         model.set(operation.key, { value: operation.value, lsn, expiresAtMs: operation.expiresAtMs ?? null });
+      }
     }
     table.show([batch]);
   }
@@ -87,8 +88,9 @@ describe('filling the row cache', () => {
   function expectRead(key: string): void {
     const row = model.get(key);
     const expected = (row?.expiresAtMs ?? Infinity) <= nowMs ? undefined : row;
-    if (JSON.stringify(table.get(key)) !== JSON.stringify(expected))
+    if (JSON.stringify(table.get(key)) !== JSON.stringify(expected)) {
       expect(table.get(key), key).to.deep.equal(expected);
+    }
   }
 
   /** Checks all keys of the model, and returns how many of them took a read of SQLite. */

@@ -192,8 +192,9 @@ describe('RowCache', () => {
       'v'.repeat(1_000 + ((index + 10 * round) % 100));
     for (const [index, key] of keys.entries()) cache.update(key, row(valueOf(index, 0)));
     for (let round = 1; round <= 10; round += 1) {
-      for (let index = 0; index < keys.length; index += 2)
+      for (let index = 0; index < keys.length; index += 2) {
         cache.update(keys[index]!, row(valueOf(index, round)));
+      }
     }
     expect(keys.filter((key, index) => cache.get(key)?.value !== valueOf(index, 0))).to.deep.equal([]);
     expect(cache.cache.lossCount).to.equal(0);
