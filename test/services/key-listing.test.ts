@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
+import { spy, stub } from 'sinon';
 import { LIMITS, MIB } from '../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
@@ -37,7 +38,7 @@ describe('listing keys that SQLite does not have yet', () => {
     store = await SqliteStore.open({ path });
     table = new VisibleTable({
       store,
-      cacheBytes: 0,
+      cacheBytes: 1_024 * MIB,
       clock: new FakeClock(),
       time: { nowMs: () => NOW_MS, advanceTo: () => {} },
       logger: SILENT_LOGGER,
@@ -76,8 +77,36 @@ describe('listing keys that SQLite does not have yet', () => {
     return answers;
   }
 
+  /** The cache has all rows here, because it has seen each write. Without a scan, it does not know that. */
+  async function answersFromCache(requests: readonly KeyListRequest[]): Promise<unknown[]> {
+    const isComplete = stub(table.cacheFill, 'isComplete').get(() => true);
+    return answersTo(requests).finally(() => isComplete.restore());
+  }
+
+  it('takes rows from a complete cache, up to the limit of bytes', async () => {
+    write(Array.from({ length: 40 }, (_, index) => put(`k${index}`, 'v'.repeat(MIB / 2))));
+    await table.appliedThrough(log.lsn);
+    const request = { limit: 100, detail: 'value' } as const;
+    const expected = await answersTo([request]);
+    const scan = spy(store, 'scan');
+    expect(await answersFromCache([request])).to.deep.equal(expected);
+    expect(expected[0]).to.include({ isLast: false });
+    expect(scan.args.map(([, asked]) => (asked as KeyListRequest).detail)).to.deep.equal(['key', undefined]);
+  });
+
+  it('takes no row from the cache that has changed during the listing', async () => {
+    for (const change of [put('a', 'new'), del('a')]) {
+      write([put('a', 'old')]);
+      await table.appliedThrough(log.lsn);
+      const answers = answersFromCache([{ limit: 1, detail: 'value' }]);
+      write([change]);
+      table.get('a');
+      expect((await answers)[0]).to.have.nested.property('entries[0].value', 'old');
+    }
+  });
+
   it('gives the same answers as after waiting for SQLite', async function () {
-    this.timeout(120_000);
+    this.timeout(180_000);
     const parts = ['a', 'b', '/', '\0', '\uffff', '😀', PAGE_MARK + '0'.repeat(PAGE_ID_LENGTH)];
     const text = fc.array(fc.constantFrom(...parts), { maxLength: 3 }).map((some) => some.join(''));
     const hash = `${typeMarkOf('hash')}[\n["f","v"]\n]}`;
@@ -125,6 +154,7 @@ describe('listing keys that SQLite does not have yet', () => {
           write([{ ...answer('0'), requestId: Buffer.from(root.padEnd(16)).toString('hex') }]);
           writeAll(newer);
           const early = await answersTo(requests);
+          expect(await answersFromCache(requests)).to.deep.equal(early);
           await table.appliedThrough(log.lsn);
           expect(early).to.deep.equal(await answersTo(requests));
           expect(awaitedLsns).to.deep.equal([]);

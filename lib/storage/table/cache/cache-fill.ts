@@ -64,7 +64,7 @@ export class CacheFill {
       if (!this.#cache.hasRoom) return this.#giveUp();
       const hash = hashOfKey(bytes, put.keyStart, put.valueStart);
       if (this.#table.isPending(bytes, put.keyStart, put.valueStart, hash)) continue;
-      if (!this.#cache.has(bytes, put.keyStart, put.valueStart, hash)) {
+      if (this.#cache.peek(bytes, put.keyStart, put.valueStart, hash) === undefined) {
         this.#cache.update(bytes, put, hash, lsns[index]!);
       }
     }

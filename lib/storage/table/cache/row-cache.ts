@@ -90,16 +90,12 @@ export class RowCache implements CachedRows {
 
   /** Returns the cached row, null if the key is cached as missing, or undefined on a cache miss. */
   get(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
-    return rowOf(this.#read(source, start, end, hash));
+    return storedRowIn(this.#read(source, start, end, hash));
   }
 
-  /** Works like `get`, but does not count as a read, so it keeps no row from eviction. */
-  peek(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
-    return rowOf(this.#locate(source, start, end, hash));
-  }
-
-  has(source: Uint8Array, start: number, end: number, hash: number): boolean {
-    return this.#locate(source, start, end, hash) !== undefined;
+  /** Finds an entry, even if it has expired. That does not count as a read, so it keeps no row from eviction. */
+  peek(source: Uint8Array, start: number, end: number, hash: number): CachedRow | undefined {
+    return this.#locate(source, start, end, hash);
   }
 
   find(source: Uint8Array, start: number, end: number): CachedRow | undefined {
@@ -259,7 +255,8 @@ export class RowCache implements CachedRows {
   }
 }
 
-function rowOf(entry: CacheEntry | undefined): StoredRow | null | undefined {
+/** Returns null for a key that is cached as missing. */
+export function storedRowIn(entry: CachedRow | undefined): StoredRow | null | undefined {
   if (entry === undefined) return undefined;
   if (entry.isAbsent) return null;
   const value = copyValue(entry.bytes, entry.valueStart, entry.valueEnd, entry.isBinary);
