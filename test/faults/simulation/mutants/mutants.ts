@@ -852,6 +852,19 @@ export const MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
+    name: 'scanned-row-hides-a-pending-write',
+    bug: 'stale-cache',
+    story: "a scan fills the row cache with SQLite's row, although a newer write is pending",
+    edits: [
+      {
+        file: 'storage/table/cache/cache-fill.ts',
+        from: '      if (this.#table.isPending(bytes, put.keyStart, put.valueStart, hash)) continue;\n',
+        to: '',
+      },
+    ],
+    caughtAt: 2,
+  },
+  {
     name: 'batches-shown-in-part',
     bug: 'partial-batch',
     story: 'reads show a batch one operation after the other',
