@@ -35,7 +35,8 @@ describe('pages on a node', () => {
   let cluster: UndoPair;
 
   beforeEach(async () => {
-    cluster = await UndoPair.start({ archive: null });
+    // The row cache would hide the rows that some tests damage.
+    cluster = await UndoPair.start({ archive: null, node: { cacheBytes: 0 } });
   });
   afterEach(() => cluster.stopAll());
 
