@@ -2,11 +2,15 @@
  * Streams a range of a file as a response body. Each chunk is read on demand into the same buffer, so a
  * transfer holds one chunk of memory and creates no garbage.
  */
-import { LIMITS } from '../../base/limits.ts';
+import { KIB } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { DiskFile } from '../../env/disk/disk.ts';
 import { TransportError } from '../../env/network/transport.ts';
 import { type Progress, ProgressMeter } from './progress-meter.ts';
+import type { SnapshotDraft } from './snapshot-draft.ts';
+
+/** Each chunk costs the main thread a round trip to the thread pool. */
+const CHUNK_BYTES = 256 * KIB;
 
 export interface SnapshotBodyOptions {
   readonly file: DiskFile;
@@ -14,6 +18,8 @@ export interface SnapshotBodyOptions {
   readonly endByte: number;
   /** Resolves once the file has its last bytes, which are a checksum of the others. */
   readonly written: Promise<unknown>;
+  /** Tells which bytes may be sent, if the file began as a draft. */
+  readonly draft: SnapshotDraft | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal | undefined;
   /** Is called once, when the body no longer needs the file. `complete` is true if every byte was read. */
@@ -35,9 +41,7 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
 
   constructor(options: SnapshotBodyOptions) {
     this.#options = options;
-    this.#memory = Buffer.allocUnsafeSlow(
-      Math.min(LIMITS.streamChunkBytes, options.endByte - options.fromByte),
-    );
+    this.#memory = Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, options.endByte - options.fromByte));
     this.#offset = options.fromByte;
     this.#meter = new ProgressMeter(options.clock, options.endByte - options.fromByte);
     this.#lastPulledMs = options.clock.monotonicMs();
@@ -59,9 +63,12 @@ export class SnapshotBody implements AsyncIterableIterator<Uint8Array> {
 
   async next(): Promise<IteratorResult<Uint8Array>> {
     this.#lastPulledMs = this.#options.clock.monotonicMs();
+    const { draft, endByte } = this.#options;
+    const finalBytes =
+      draft === undefined ? endByte : await draft.finalBytesPast(Math.min(this.#offset, endByte - 1));
     // Throw instead of ending the body, so that the reader does not mistake a part for the whole file.
     if (this.#cut) throw new TransportError('the snapshot was removed', { mayHaveArrived: true });
-    const count = Math.min(LIMITS.streamChunkBytes, this.#options.endByte - this.#offset);
+    const count = Math.min(CHUNK_BYTES, Math.min(finalBytes, endByte) - this.#offset);
     if (this.#released || count === 0) {
       await this.#release();
       return { done: true, value: undefined };

@@ -3,6 +3,9 @@
  *
  * Requests share files. A request that arrives during an export or shortly after it gets that export's file.
  *
+ * A client that asks for the SHA-256 afterwards may get a draft (snapshot-draft.ts). If that is withdrawn, the
+ * transfer is cut, and the client starts over.
+ *
  * A client resumes a transfer by naming the file's ETag. It then continues the same file or starts over, and
  * never gets the rest of a different one.
  */
@@ -19,6 +22,7 @@ import type { SnapshotFile, Store } from '../table/store.ts';
 import { parseByteRange } from './byte-range.ts';
 import { type Progress, ProgressMeter } from './progress-meter.ts';
 import { SnapshotBody } from './snapshot-body.ts';
+import type { DraftingStore, SnapshotDraft } from './snapshot-draft.ts';
 import {
   UNDIGESTED,
   etagOf,
@@ -67,6 +71,7 @@ export interface SnapshotTask extends Progress {
 
 interface ServedFile {
   readonly snapshot: SnapshotFile;
+  readonly draft: SnapshotDraft | undefined;
   /** The file's ETag: a temporary id at first, and the SHA-256 once that is computed. */
   etag: string;
   readonly interimEtag: string;
@@ -74,18 +79,31 @@ interface ServedFile {
   readonly digested: Promise<ServedFile>;
   /** A file must not be served once the node has replaced this store, because the history may differ. */
   readonly store: Store;
-  readonly madeAtMs: number;
+  /** When the file passed its checks. */
+  madeAtMs: number;
   lastUsedMs: number;
   readonly readers: Set<SnapshotBody>;
   /** The number of requests that are opening the file. The file must not be evicted meanwhile. */
   opening: number;
 }
 
+interface RunningExport {
+  /** Resolves once the file has passed its checks. */
+  readonly file: Promise<ServedFile>;
+  readonly meter: ProgressMeter;
+  /** The draft on offer. It joins the other files only when it has passed, so nothing evicts it. */
+  draft: ServedFile | undefined;
+  /** Resolves when `draft` is set. */
+  readonly drafted: PromiseWithResolvers<void>;
+}
+
 export class SnapshotService {
   readonly #options: SnapshotServiceOptions;
   /** The files that can be served, oldest first. */
   #files: ServedFile[] = [];
-  #exporting: { readonly file: Promise<ServedFile>; readonly meter: ProgressMeter } | undefined;
+  #exporting: RunningExport | undefined;
+  /** No draft follows a failed export. A client would otherwise get one after the other, and never the error. */
+  #offersDraft = true;
   #fileCount = 0;
   #sweepTimer: Timer | undefined;
   #closed = false;
@@ -114,11 +132,9 @@ export class SnapshotService {
    * `precondition-failed`, `stopping`, `store-failed`.
    */
   async serve(request: TransportRequest, throughLsn?: number): Promise<TransportResponse> {
-    const made = this.#requestedFile(request) ?? this.#fileWith(throughLsn);
-    const file = await this.#waitFor(
-      prefersUndigested(request) ? made : made.then(({ digested }) => digested),
-      request,
-    );
+    const takesDraft = prefersUndigested(request);
+    const made = this.#requestedFile(request) ?? this.#fileWith(throughLsn, takesDraft);
+    const file = await this.#waitFor(takesDraft ? made : made.then(({ digested }) => digested), request);
     if (file === undefined) return { status: 202, headers: { 'content-length': '0' }, body: bodyOf() };
     return await this.#respond(request, file);
   }
@@ -127,7 +143,7 @@ export class SnapshotService {
   get tasks(): readonly SnapshotTask[] {
     const making =
       this.#exporting === undefined ? [] : [{ name: 'make snapshot', ...this.#exporting.meter.progress }];
-    const sending = this.#files.flatMap((file) =>
+    const sending = this.#filesAndDraft.flatMap((file) =>
       [...file.readers].map((reader) => ({ name: 'send snapshot', ...reader.progress })),
     );
     return [...making, ...sending];
@@ -141,9 +157,14 @@ export class SnapshotService {
     for (const file of [...this.#files]) await this.#remove(file);
   }
 
+  get #filesAndDraft(): readonly ServedFile[] {
+    const draft = this.#exporting?.draft;
+    return draft === undefined ? this.#files : [...this.#files, draft];
+  }
+
   /** Returns the file that the request names in `If-Match` or `If-Range`, if that file still exists. */
   #requestedFile({ headers }: TransportRequest): Promise<ServedFile> | undefined {
-    const files = this.#files.filter((each) => each.store === this.#options.store());
+    const files = this.#filesAndDraft.filter((each) => each.store === this.#options.store());
     const ifMatch = headers['if-match'];
     if (ifMatch !== undefined && ifMatch.trim() !== '*') {
       const file = files.find(
@@ -163,7 +184,7 @@ export class SnapshotService {
   }
 
   /** Returns a file that includes `throughLsn`, or any recent one. Exports a new file if necessary. */
-  async #fileWith(throughLsn: number | undefined): Promise<ServedFile> {
+  async #fileWith(throughLsn: number | undefined, takesDraft: boolean): Promise<ServedFile> {
     await this.#options.untilApplied(Math.max(throughLsn ?? 0, this.#options.logStartLsn()));
     for (;;) {
       if (this.#closed) throw new ShiplogError('stopping', 'this node is stopping');
@@ -174,12 +195,13 @@ export class SnapshotService {
         }
         const newest = this.#files.at(-1);
         if (newest?.store === store && this.#isRecentEnough(newest, throughLsn)) return newest;
-        this.#startExport(store, throughLsn);
-        return await this.#exporting!.file;
+        return await firstFileOf(this.#startExport(store, throughLsn), takesDraft);
       }
-      const file = await this.#exporting.file;
+      const exporting = this.#exporting;
+      const file = await firstFileOf(exporting, takesDraft);
       // Another request started this export, so the file may be too old for this one.
       if (throughLsn === undefined || file.snapshot.lsn >= throughLsn) return file;
+      await exporting.file;
     }
   }
 
@@ -191,17 +213,18 @@ export class SnapshotService {
     return clock.monotonicMs() - madeAtMs <= FRESH_MS || isCurrent(snapshot, store);
   }
 
-  #startExport(store: Store, throughLsn: number | undefined): void {
+  #startExport(store: Store, throughLsn: number | undefined): RunningExport {
     const meter = new ProgressMeter(this.#options.clock, store.sizeBytes());
     const file = this.#export(store, throughLsn).finally(() => {
       this.#exporting = undefined;
     });
-    this.#exporting = { file, meter };
+    this.#exporting = { file, meter, draft: undefined, drafted: Promise.withResolvers() };
     // Log a failure here, because every waiting request may be gone by the time the export fails.
     file.then(
       () => this.#failureLog.end(),
       (error: unknown) => this.#failureLog.note(error),
     );
+    return this.#exporting;
   }
 
   async #export(store: Store, throughLsn: number | undefined): Promise<ServedFile> {
@@ -219,28 +242,19 @@ export class SnapshotService {
     this.#fileCount += 1;
     const path = `${directory}/snapshot-${this.#fileCount}.sqlite`;
     const startedMs = clock.monotonicMs();
-    const snapshot = await exportTo(store, path);
-    const nowMs = clock.monotonicMs();
+    const onDraft = this.#offersDraft ? (draft: SnapshotDraft) => this.#offer(draft, store) : undefined;
+    this.#offersDraft = false;
+    const snapshot = await exportTo(store, path, onDraft);
+    this.#offersDraft = true;
+    const { draft } = this.#exporting!;
+    const file = draft?.snapshot === snapshot ? draft : this.#servedFile(snapshot, store);
+    this.#exporting!.draft = undefined;
+    file.madeAtMs = file.lastUsedMs = clock.monotonicMs();
     logger.info('made a snapshot', {
       lsn: snapshot.lsn,
       bytes: snapshot.sizeBytes,
-      ms: Math.round(nowMs - startedMs),
+      ms: Math.round(file.madeAtMs - startedMs),
     });
-    const interimEtag = interimEtagOf(`${Math.round(clock.wallMs())}-${this.#fileCount}`);
-    const file: ServedFile = {
-      snapshot,
-      etag: interimEtag,
-      interimEtag,
-      digested: snapshot.sha256.then((sha256) => {
-        file.etag = etagOf(sha256);
-        return file;
-      }),
-      store,
-      madeAtMs: nowMs,
-      lastUsedMs: nowMs,
-      readers: new Set(),
-      opening: 0,
-    };
     // Remove the file if its SHA-256 can not be computed, because no client could verify it.
     file.digested.catch((error: unknown) => {
       logger.warn('a snapshot could not be digested', { error: messageOf(error) });
@@ -248,6 +262,41 @@ export class SnapshotService {
     });
     this.#files.push(file);
     this.#sweepLater();
+    return file;
+  }
+
+  #offer(draft: SnapshotDraft, store: Store): void {
+    const exporting = this.#exporting!;
+    const file = this.#servedFile(draft.file, store, draft);
+    exporting.draft = file;
+    exporting.drafted.resolve();
+    // The export goes on with the path of a withdrawn draft, or removes it.
+    file.digested.catch(() => {
+      exporting.draft = undefined;
+      return Promise.allSettled([...file.readers].map((reader) => reader.cut()));
+    });
+  }
+
+  #servedFile(snapshot: SnapshotFile, store: Store, draft?: SnapshotDraft): ServedFile {
+    const { clock } = this.#options;
+    const name = `${Math.round(clock.wallMs())}-${this.#fileCount}`;
+    // A draft and the file that replaces it have one number.
+    const interimEtag = interimEtagOf(draft === undefined ? name : `${name}-0`);
+    const file: ServedFile = {
+      snapshot,
+      draft,
+      etag: interimEtag,
+      interimEtag,
+      digested: snapshot.sha256.then((sha256) => {
+        file.etag = etagOf(sha256);
+        return file;
+      }),
+      store,
+      madeAtMs: clock.monotonicMs(),
+      lastUsedMs: clock.monotonicMs(),
+      readers: new Set(),
+      opening: 0,
+    };
     return file;
   }
 
@@ -373,6 +422,7 @@ export class SnapshotService {
       fromByte,
       endByte,
       written: file.digested,
+      draft: file.draft,
       clock,
       signal,
       onReleased: (complete) => {
@@ -442,9 +492,20 @@ function isCurrent(snapshot: SnapshotFile, store: Store): boolean {
   return snapshot.lsn === lsn && snapshot.chain === chain;
 }
 
-async function exportTo(store: Store, path: string): Promise<SnapshotFile> {
+/** Resolves to the export's draft as soon as there is one, if the client takes it, or else to the checked file. */
+async function firstFileOf(exporting: RunningExport, takesDraft: boolean): Promise<ServedFile> {
+  if (!takesDraft) return await exporting.file;
+  await Promise.race([exporting.file, exporting.drafted.promise]);
+  return exporting.draft ?? (await exporting.file);
+}
+
+async function exportTo(
+  store: DraftingStore,
+  path: string,
+  onDraft: ((draft: SnapshotDraft) => void) | undefined,
+): Promise<SnapshotFile> {
   try {
-    return await store.exportSnapshot(path);
+    return await store.exportSnapshot(path, onDraft);
   } catch (error) {
     if (isDiskFull(error)) {
       throw new ShiplogError('disk-full', `no space for a snapshot: ${error.message}`, { cause: error });

@@ -4,12 +4,11 @@
  */
 import { RealClock } from '../../env/time/real-clock.ts';
 import { EarlyFlush } from './early-flush.ts';
-import { removeCopy } from './snapshot-export.ts';
 import { errorOf } from './store-thread.ts';
 
 /**
  * Awaits `copying`, which writes the file at `path`.
- * @throws ShiplogError `store-failed` if a sync fails. The file is then removed, because it may lack pages.
+ * @throws ShiplogError `store-failed` if a sync fails. The file may then lack pages.
  */
 export async function flushingCopy<Result>(path: string, copying: Promise<Result>): Promise<Result> {
   const flush = new EarlyFlush(path, new RealClock());
@@ -18,7 +17,6 @@ export async function flushingCopy<Result>(path: string, copying: Promise<Result
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code !== 'EIO') throw error;
-    removeCopy(path);
     throw errorOf(code, `can't sync ${path}: ${message}`, error);
   } finally {
     // This drops SQLite's locks on the copy, which no other process uses.

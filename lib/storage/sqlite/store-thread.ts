@@ -7,6 +7,7 @@ import { DiskFullError, ShiplogError, isErrorCode, messageOf } from '../../base/
 import { DamagedRowError, DamagedTableError } from '../table/table-damage.ts';
 import {
   CLOSE_MESSAGE,
+  type StepOf,
   type StoreCallMessage,
   type StoreCallName,
   type StoreCalls,
@@ -17,7 +18,7 @@ import {
 interface PendingCall {
   readonly resolve: (result: never) => void;
   readonly reject: (error: Error) => void;
-  readonly onStep: ((step: string) => void) | undefined;
+  readonly onStep: ((step: never) => void) | undefined;
 }
 
 export class StoreThread {
@@ -60,7 +61,7 @@ export class StoreThread {
   call<Name extends StoreCallName>(
     name: Name,
     request: StoreCalls[Name]['request'],
-    onStep?: (step: string) => void,
+    onStep?: (step: StepOf<Name>) => void,
   ): Promise<StoreCalls[Name]['result']> {
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) {
@@ -96,7 +97,7 @@ export class StoreThread {
 
   #settle(reply: StoreReplyMessage): void {
     const call = this.#pending.get(reply.id);
-    if (reply.outcome === 'running') return call?.onStep?.(reply.step);
+    if (reply.outcome === 'running') return call?.onStep?.(reply.step as never);
     this.#pending.delete(reply.id);
     if (reply.outcome === 'done') call?.resolve(reply.result as never);
     else if (reply.outcome === 'damaged-row') call?.reject(new DamagedRowError(reply.key));

@@ -381,9 +381,9 @@ describe('SnapshotService', () => {
     const leaving = new AbortController();
     const response = await get({}, leaving.signal);
     const pieces = response.body[Symbol.asyncIterator]();
-    expect((await pieces.next()).value).to.have.length(64 * 1024);
+    expect((await pieces.next()).value).to.have.length(256 * 1024);
     expect(fixture.service.tasks.map(({ name, doneBytes }) => [name, doneBytes])).to.deep.equal([
-      ['send snapshot', 64 * 1024],
+      ['send snapshot', 256 * 1024],
     ]);
     leaving.abort(new Error('gone'));
     expect((await pieces.next()).done).to.equal(true);

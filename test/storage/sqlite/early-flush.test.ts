@@ -4,8 +4,10 @@ import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import { stub } from 'sinon';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
-import { flushingCopy } from '../../../lib/storage/sqlite/copy-flush.ts';
 import { EarlyFlush } from '../../../lib/storage/sqlite/early-flush.ts';
+import { KnownStates } from '../../../lib/storage/sqlite/known-states.ts';
+import { SnapshotRun } from '../../../lib/storage/sqlite/snapshot-run.ts';
+import type { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { until } from '../../support/until.ts';
@@ -70,12 +72,16 @@ describe('the early flush', () => {
   it('removes a copy of the table whose sync meets an I/O error', async () => {
     const { path: directory, remove } = await makeTemporaryDirectory();
     const path = `${directory}/copy.sqlite`;
-    await using file = await open(path, 'w');
+    await using file = await open(directory);
     const ioError = Object.assign(new Error('i/o error'), { code: 'EIO', syscall: 'fdatasync' });
     const datasync = stub(Object.getPrototypeOf(file) as FileHandle, 'datasync').rejects(ioError);
     try {
-      const copying = until(() => datasync.callCount >= 2);
-      expect(await rejectionOf(flushingCopy(path, copying))).to.include({ code: 'store-failed' });
+      const thread = { call: () => until(() => datasync.callCount >= 2) } as unknown as StoreThread;
+      const knownStates = new KnownStates({ clusterId: '', lsn: 0, chain: 0 });
+      const run = new SnapshotRun({ thread, path, knownStates, onDraft: undefined, digest: stub() });
+      const running = run.run();
+      writeFileSync(path, '');
+      expect(await rejectionOf(running)).to.include({ code: 'store-failed' });
       expect(readdirSync(directory)).to.deep.equal([]);
     } finally {
       datasync.restore();

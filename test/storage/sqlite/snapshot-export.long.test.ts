@@ -1,6 +1,7 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import { messageOf } from '../../../lib/base/errors.ts';
@@ -9,15 +10,19 @@ import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { RealRandom } from '../../../lib/env/real-random.ts';
 import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
+import type { SnapshotDraft } from '../../../lib/storage/snapshot/snapshot-draft.ts';
+import { prepareRowInsert } from '../../../lib/storage/sqlite/row-columns.ts';
 import { scanFile } from '../../../lib/storage/sqlite/scan/file-scan.ts';
 import { PAGE_COPY_BYTES_MIN } from '../../../lib/storage/sqlite/snapshot-export.ts';
 import { TRAILER_BYTES, appendTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { encodeOperations } from '../../../lib/protocol/operation-codec.ts';
+import { DamagedRowError, DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
+import { rejectionOf } from '../../env/rejection.ts';
 import { put } from '../../support/log-writer.ts';
 import { verifySnapshot } from '../snapshot/snapshot-fixture.ts';
 import { DELETED, createWornTable } from './worn-table.ts';
-import { renewChecksums } from '../../support/damage-row.ts';
+import { changeTable, flipKey, renewChecksums } from '../../support/damage-row.ts';
 
 describe('the snapshot of a large table', function () {
   this.timeout(120_000);
@@ -25,11 +30,13 @@ describe('the snapshot of a large table', function () {
   let directory: string;
   let path: string;
   let copy: string;
+  let drafts: SnapshotDraft[];
 
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), 'shiplog-export-'));
     path = join(directory, 'table.sqlite');
     copy = join(directory, 'copy.sqlite');
+    drafts = [];
     if (worn === undefined) {
       createWornTable(path, { rowCount: 50_000 }).close();
       worn = readFileSync(path);
@@ -66,12 +73,18 @@ describe('the snapshot of a large table', function () {
   async function exportCopy(): Promise<boolean | undefined> {
     const store = await SqliteStore.open({ path });
     try {
-      const { sha256, isScanned } = await store.exportSnapshot(copy);
+      const { sha256, isScanned } = await store.exportSnapshot(copy, (draft) => drafts.push(draft));
       await sha256;
       return isScanned;
     } finally {
       await store.close();
     }
+  }
+
+  async function expectWithdrawnDraft(): Promise<void> {
+    expect(drafts).to.have.length(1);
+    expect(await rejectionOf(drafts[0]!.finalBytesPast(0))).to.include({ code: 'precondition-failed' });
+    expect(await rejectionOf(drafts[0]!.file.sha256)).to.include({ code: 'precondition-failed' });
   }
 
   function expectSoundCopy(): void {
@@ -112,6 +125,7 @@ describe('the snapshot of a large table', function () {
     });
     expect(statSync(path).size).to.be.above(PAGE_COPY_BYTES_MIN);
     expect(await exportCopy()).to.equal(false);
+    expect(drafts).to.have.length(0);
     expectSoundCopy();
     expect(statSync(copy).size).to.be.below(3 * MIB);
   });
@@ -146,7 +160,106 @@ describe('the snapshot of a large table', function () {
     await exportCopy();
     expectSoundCopy();
     expect(isVacuumed()).to.equal(true);
+    await expectWithdrawnDraft();
   });
+
+  it('has bytes that are final before the end of its scan, and those never change', () => {
+    const hashOf = (end: number): number => crc32(readFileSync(path).subarray(0, end));
+    // This row's cell lies in the last pages, and its overflow pages fill the gaps that the deleted rows leave.
+    inDatabase(path, (database) => {
+      database.exec('DELETE FROM renewed');
+      database.exec(`BEGIN; DELETE FROM kv WHERE rowid < 3000;
+        INSERT INTO kv SELECT 'late ' || key, printf('%.5000c', 'v'), 1, NULL, NULL FROM kv LIMIT 500; COMMIT`);
+    });
+    const reports = new Map<number, number>();
+    const onProgress = (finalBytes: number): void => {
+      if (!reports.has(finalBytes)) reports.set(finalBytes, hashOf(finalBytes));
+    };
+    expect(scanFile(path, { comparesIndexes: true, erasesUnused: true, onProgress })).to.equal(true);
+    expect(reports.size).to.be.above(1);
+    for (const [finalBytes, hash] of reports) expect(hashOf(finalBytes), `at ${finalBytes}`).to.equal(hash);
+  });
+
+  it('offers the first bytes of its draft before it has passed', async () => {
+    const store = await SqliteStore.open({ path });
+    try {
+      let firstBytes: Promise<number> | undefined;
+      const file = await store.exportSnapshot(copy, (draft) => void (firstBytes = draft.finalBytesPast(0)));
+      expect(await firstBytes).to.be.within(1, file.sizeBytes / 2);
+      await file.sha256;
+    } finally {
+      await store.close();
+    }
+  });
+
+  it('is a copy of its pages with values of every kind', async () => {
+    inDatabase(path, (database) => {
+      const insert = prepareRowInsert(database);
+      database.transaction(() => {
+        for (const length of [0, 1, 21, 22, 64, 65, 192, 193, 5_000]) {
+          const values = [
+            'a'.repeat(length),
+            '€'.repeat(length),
+            '\0😀'.repeat(length),
+            Buffer.alloc(length + 1, 0xff),
+          ];
+          for (const [kind, value] of values.entries()) {
+            insert({
+              key: `${'ü'.repeat(length % 100)} ${kind} ${length}`,
+              value,
+              lsn: 1,
+              expiresAtMs: null,
+            });
+          }
+        }
+      })();
+    });
+    expect(await exportCopy()).to.equal(true);
+  });
+
+  const LAST_ROW = 'WHERE rowid = (SELECT max(rowid) FROM kv)';
+  for (const change of ["value = value || 'x'", 'lsn = lsn - 1', 'expires_at_ms = 7', 'digest = NULL']) {
+    it(`gets no SHA-256, and is removed, if a row is damaged by ${change}`, async () => {
+      changeTable(path, `UPDATE kv SET ${change} ${LAST_ROW}`);
+      const key = inDatabase(path, (database) =>
+        database.prepare(`SELECT key FROM kv ${LAST_ROW}`).pluck().get(),
+      );
+      expect(await rejectionOf(exportCopy()))
+        .to.be.instanceOf(DamagedRowError)
+        .and.include({ key });
+      await expectWithdrawnDraft();
+      expect(existsSync(copy)).to.equal(false);
+    });
+  }
+
+  it('gets no SHA-256 if an entry of the key index is damaged', async () => {
+    const key = inDatabase(path, (database) =>
+      database
+        .prepare<[], string>("SELECT key FROM kv WHERE key GLOB '*keptkept' AND length(key) = 40")
+        .pluck()
+        .get()!,
+    );
+    flipKey(path, key, 'index');
+    expect(await rejectionOf(exportCopy())).to.be.instanceOf(DamagedTableError);
+    await expectWithdrawnDraft();
+  });
+
+  for (const damage of [
+    "UPDATE applied SET cluster_id = printf('%.32c', 'f')",
+    'UPDATE epochs SET first_lsn = 2',
+  ]) {
+    it(`offers no draft after ${damage}`, async () => {
+      const store = await SqliteStore.open({ path });
+      try {
+        changeTable(path, damage);
+        const exporting = store.exportSnapshot(copy, (draft) => drafts.push(draft));
+        expect(await rejectionOf(exporting)).to.be.instanceOf(DamagedTableError);
+        expect([drafts.length, existsSync(copy)]).to.deep.equal([0, false]);
+      } finally {
+        await store.close();
+      }
+    });
+  }
 
   it('shows one position while writes go on', async () => {
     const store = await SqliteStore.open({ path });

@@ -10,7 +10,7 @@
  *
  * Only parents and overflow pages are read out of order, and the parents are cached.
  *
- * The scan can only accept a file. It gives up at anything that it does not expect, and the caller then asks
+ * Apart from a row that fails its checksum, the scan can only accept a file. It gives up at anything that it does not expect, and the caller then asks
  * SQLite. So the scan may be stricter than SQLite, but never more lenient.
  */
 import SqliteDatabase from 'better-sqlite3';
@@ -21,18 +21,18 @@ import { openUnchecked } from '../sqlite-connection.ts';
 import { BtreePage, OVERFLOW_BYTES, PAGE_NUMBER_BYTES } from './btree-page.ts';
 import { PAGE_BYTES, PageFile, ROLE } from './page-file.ts';
 import { RecordReader } from './record-reader.ts';
-import { type IndexTree, type TableTree, type Tree, readTrees } from './trees.ts';
+import { slackShareOf } from './slack-share.ts';
+import { type IndexTree, type TableTree, type Tree, type TreeChecks, readTrees } from './trees.ts';
 import { UnexpectedContent, ensure } from './unexpected-content.ts';
 
-export interface ScanOptions {
-  /** True to prove what `PRAGMA integrity_check` does, false for `PRAGMA quick_check`. */
-  readonly comparesIndexes: boolean;
+export interface ScanOptions extends TreeChecks {
   /** Overwrites all unused bytes with zeros, because they may hold deleted data. */
   readonly erasesUnused?: boolean;
-  /** Gives up at a file that a vacuum would shrink by more than this share. */
-  readonly slackShareMax?: number;
+  /** Is told now and then how many of the file's first bytes the scan will not change any more. */
+  readonly onProgress?: (finalBytes: number) => void;
 }
 
+const PAGES_PER_REPORT = 256;
 /** These pages take 32 MiB, and are the parents of about a million others. */
 const CACHED_PARENTS_MAX = 8192;
 /** SQLite can't read a tree of 20 levels. This limit also ends a cycle of parents. */
@@ -56,16 +56,26 @@ const UTF8 = 1;
 /**
  * Returns true if the file is a sound Shiplog database, and false if SQLite must judge it. This process must
  * have no connection to the file: see sqlite-connection.ts.
+ * @throws DamagedRowError if `checksRows` is set.
  */
 export function scanFile(path: string, options: ScanOptions): boolean {
-  const { comparesIndexes, erasesUnused = false, slackShareMax = 1 } = options;
+  return accepts(path, options.erasesUnused === true ? 'r+' : 'r', (file) => {
+    new FileScan(file, treesOf(path, options), options).run();
+  });
+}
+
+/** Returns false if a vacuum would shrink the file by more than `slackShareMax`, or if SQLite must judge it. */
+export function isCompact(path: string, slackShareMax: number): boolean {
+  return accepts(path, 'r', (file) => ensure(slackShareOf(file) <= slackShareMax));
+}
+
+function accepts(path: string, mode: 'r' | 'r+', check: (file: PageFile) => void): boolean {
   let descriptor: number | undefined;
   try {
     // The scan would not see the pages in SQLite's WAL.
     ensure((statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0);
-    const trees = treesOf(path, comparesIndexes);
-    descriptor = openSync(path, erasesUnused ? 'r+' : 'r');
-    new FileScan(new PageFile(descriptor), trees, { erasesUnused, slackShareMax }).run();
+    descriptor = openSync(path, mode);
+    check(new PageFile(descriptor));
     return true;
   } catch (error) {
     const isAboutContent =
@@ -79,11 +89,11 @@ export function scanFile(path: string, options: ScanOptions): boolean {
   }
 }
 
-function treesOf(path: string, comparesIndexes: boolean): ReadonlyMap<number, Tree> {
+function treesOf(path: string, checks: TreeChecks): ReadonlyMap<number, Tree> {
   const database = openUnchecked(path, { readonly: true });
   try {
     assertSchema(database, path);
-    return readTrees(database, comparesIndexes);
+    return readTrees(database, checks);
   } finally {
     database.close();
   }
@@ -112,24 +122,25 @@ class FileScan {
   readonly #file: PageFile;
   readonly #trees: ReadonlyMap<number, Tree>;
   readonly #erasesUnused: boolean;
+  readonly #onProgress: ScanOptions['onProgress'];
   readonly #parents = new Map<number, Parent>();
   readonly #leafDepths = new Map<Tree, number>();
   /** One bit for each page. */
   readonly #referenced: Uint8Array;
   #referenceCount = 0;
-  /** The scan gives up once the pages' slack exceeds this. */
-  #slackBytesLeft: number;
+  /** The scan will not change the pages up to this one. */
+  #lastFinalPage = 0;
   readonly #records = [new RecordReader(), new RecordReader()] as const;
 
   constructor(
     file: PageFile,
     trees: ReadonlyMap<number, Tree>,
-    { erasesUnused, slackShareMax }: Required<Omit<ScanOptions, 'comparesIndexes'>>,
+    { erasesUnused = false, onProgress }: ScanOptions,
   ) {
-    this.#slackBytesLeft = slackShareMax * file.pageCount * PAGE_BYTES;
     this.#file = file;
     this.#trees = trees;
     this.#erasesUnused = erasesUnused;
+    this.#onProgress = onProgress;
     this.#referenced = new Uint8Array((file.pageCount >>> 3) + 1);
   }
 
@@ -141,9 +152,20 @@ class FileScan {
       const { role } = this.#file.pointerOf(number);
       if (role !== ROLE.none) usedCount += 1;
       if (role === ROLE.root || role === ROLE.child) this.#checkPage(number);
+      if (number % PAGES_PER_REPORT === 0) this.#onProgress?.(this.#finalBytesThrough(number));
     }
     ensure(this.#referenceCount === usedCount);
     for (const tree of this.#trees.values()) ensure(tree.isTable || tree.matchesRows);
+  }
+
+  /** The end of an overflow page is erased with its cell, which may come later in the file. */
+  #finalBytesThrough(scannedPage: number): number {
+    for (; this.#lastFinalPage < scannedPage; this.#lastFinalPage += 1) {
+      const number = this.#lastFinalPage + 1;
+      const { role } = this.#file.pointerOf(number);
+      if ((role === ROLE.firstOverflow || role === ROLE.laterOverflow) && !this.#isReferenced(number)) break;
+    }
+    return this.#lastFinalPage * PAGE_BYTES;
   }
 
   /** SQLite has checked the other fields when it opened the file. */
@@ -167,8 +189,6 @@ class FileScan {
     const { tree, depth } = place;
     ensure(page.isTable === tree.isTable && (page.cellCount > 0 || (page.isLeaf && depth === 0)));
     const unused = page.checkLayout();
-    this.#slackBytesLeft -= slackBytesOf(unused, page.cellCount);
-    ensure(this.#slackBytesLeft >= 0);
     if (page.isLeaf) {
       ensure((this.#leafDepths.get(tree) ?? depth) === depth);
       this.#leafDepths.set(tree, depth);
@@ -255,12 +275,13 @@ class FileScan {
 
   #reference(number: number, role: number, parent: number): void {
     const pointer = this.#file.pointerOf(number);
-    const bit = 1 << (number & 7);
-    ensure(
-      pointer.role === role && pointer.parent === parent && (this.#referenced[number >>> 3]! & bit) === 0,
-    );
-    this.#referenced[number >>> 3]! |= bit;
+    ensure(pointer.role === role && pointer.parent === parent && !this.#isReferenced(number));
+    this.#referenced[number >>> 3]! |= 1 << (number & 7);
     this.#referenceCount += 1;
+  }
+
+  #isReferenced(number: number): boolean {
+    return (this.#referenced[number >>> 3]! & (1 << (number & 7))) !== 0;
   }
 
   #placeOf(number: number, levelsBelow = 0): Place {
@@ -298,11 +319,4 @@ class FileScan {
 function rowIdOf({ page, cell }: Divider): number {
   page.goTo(cell);
   return page.rowId;
-}
-
-/** Returns the unused bytes of a page that more cells of its average size could fill. */
-function slackBytesOf(unused: readonly number[], cellCount: number): number {
-  let unusedBytes = 0;
-  for (let at = 0; at < unused.length; at += 2) unusedBytes += unused[at + 1]! - unused[at]!;
-  return cellCount === 0 ? 0 : unusedBytes - (unusedBytes % ((PAGE_BYTES - unusedBytes) / cellCount));
 }

@@ -2,6 +2,7 @@
 import type { Database } from 'better-sqlite3';
 import { LIMITS } from '../../../base/limits.ts';
 import { PAGE_MARK, isPageKeyAt } from '../../../protocol/pages.ts';
+import { checkRow, hashedValueOf, marksBinary } from '../row-checksum.ts';
 import { BUCKET_BITS, BUCKET_INDEX_NAME, DEADLINE_INDEX_NAME } from '../table-migration.ts';
 import { EntryChecksum } from './entry-checksum.ts';
 import { FIELD_TYPE, type RecordReader } from './record-reader.ts';
@@ -9,8 +10,15 @@ import { ensure } from './unexpected-content.ts';
 
 export type Tree = TableTree | IndexTree;
 
+export interface TreeChecks {
+  /** True to prove what `PRAGMA integrity_check` does. False, as `quick_check`, only counts the entries of an index. */
+  readonly comparesIndexes: boolean;
+  /** Checks each row against its checksum. The file must have the current format. */
+  readonly checksRows?: boolean;
+}
+
 /** The columns of the table `kv`. */
-const KV = { key: 0, value: 1, lsn: 2, expiresAtMs: 3 } as const;
+const KV = { key: 0, value: 1, lsn: 2, expiresAtMs: 3, checksum: 4 } as const;
 /** What `PRAGMA index_xinfo` gives in place of a column's number. */
 const NO_COLUMN = { rowId: -1, expression: -2 } as const;
 
@@ -43,11 +51,11 @@ const INDEX_RULES: Readonly<Record<string, IndexRule>> = {
   },
 };
 
-/**
- * Returns the trees by their root pages. The database must have passed `assertSchema`.
- * @param comparesIndexes false to compare only the number of entries in each index with the rows.
- */
-export function readTrees(database: Database, comparesIndexes: boolean): ReadonlyMap<number, Tree> {
+/** Returns the trees by their root pages. The database must have passed `assertSchema`. */
+export function readTrees(
+  database: Database,
+  { comparesIndexes, checksRows = false }: TreeChecks,
+): ReadonlyMap<number, Tree> {
   const objects = database
     .prepare<[], { type: string; name: string; rootpage: number }>(
       "SELECT type, name, rootpage FROM sqlite_schema UNION ALL SELECT 'table', 'sqlite_schema', 1",
@@ -60,7 +68,7 @@ export function readTrees(database: Database, comparesIndexes: boolean): Readonl
       trees.set(objects.find((object) => object.name === info.name)?.rootpage ?? 0, index);
       return index;
     });
-    trees.set(rootpage, new TableTree(database, name, indexes));
+    trees.set(rootpage, new TableTree(database, name, indexes, checksRows && name === 'kv'));
   }
   ensure(trees.size === objects.length && objects.every(({ rootpage }) => trees.has(rootpage)));
   return trees;
@@ -72,8 +80,10 @@ export class TableTree {
   /** A mask of the types that each column allows. */
   readonly #columnTypes: readonly number[];
   readonly #isValid: (row: RecordReader, rowId: number) => boolean;
+  readonly #checksRows: boolean;
 
-  constructor(database: Database, name: string, indexes: readonly IndexTree[]) {
+  constructor(database: Database, name: string, indexes: readonly IndexTree[], checksRows: boolean) {
+    this.#checksRows = checksRows;
     this.#indexes = indexes;
     this.#columnTypes = (database.pragma(`table_info(${quoted(name)})`) as ColumnInfo[]).map(typesOf);
     this.#isValid = rowRuleOf(database, name);
@@ -84,6 +94,7 @@ export class TableTree {
     for (let field = 0; field < row.fieldCount; field += 1) {
       ensure((row.types[field]! & this.#columnTypes[field]!) !== 0);
     }
+    if (this.#checksRows) checkStoredRow(row);
     for (const index of this.#indexes) index.expectRow(row, rowId);
   }
 }
@@ -172,6 +183,16 @@ function rowRuleOf(database: Database, table: string): (row: RecordReader, rowId
     row.integers[KV.expiresAtMs]! >= 0 &&
     row.sizeOf(KV.key) <= LIMITS.keyBytesMax &&
     row.sizeOf(KV.value) <= LIMITS.valueBytesMax;
+}
+
+/** @throws DamagedRowError */
+function checkStoredRow(row: RecordReader): void {
+  const { bytes, offsets, integers } = row;
+  const key = bytes.toString('utf8', offsets[KV.key], offsets[KV.value]);
+  const checksum = integers[KV.checksum]!;
+  const value = hashedValueOf(bytes.subarray(offsets[KV.value], offsets[KV.lsn]), marksBinary(checksum));
+  const expiresAtMs = expires(row) ? integers[KV.expiresAtMs]! : null;
+  checkRow({ key, value, lsn: integers[KV.lsn]!, expiresAtMs }, checksum);
 }
 
 function quoted(name: string): string {
