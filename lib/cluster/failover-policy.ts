@@ -47,8 +47,8 @@ export interface FailoverPolicy extends CheckSource {
   untilSuccessor(waitMsMax: number): Promise<void>;
   /** On a node that is about to stop, gives up any claim to the primary's role, and hands that role over. */
   resign(timeoutMs: number): Promise<void>;
-  /** Aborts the control tasks that are under way. */
-  stop(): void;
+  /** Aborts the control tasks that are under way. Call this after the node's last response. */
+  stop(): Promise<void> | void;
 }
 
 export type AutoFailoverTask =

@@ -59,6 +59,7 @@ import { failureAmong } from './obstacle-remedies.ts';
 import { switchPause } from './pause-switch.ts';
 import { Objector } from './proof/objector.ts';
 import { PrimaryRestart } from './proof/primary-restart.ts';
+import { leaveStopNote } from './proof/stop-note.ts';
 import { Proof, type ProofDependencies } from './proof/proof.ts';
 import { LeaderRecordKeeper } from './leader-record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
@@ -226,8 +227,11 @@ export class AutoFailover implements FailoverPolicy {
     return this.#resignation.beforeStop(timeoutMs);
   }
 
-  stop(): void {
+  async stop(): Promise<void> {
+    const { node, facts } = this.#dependencies;
     this.#stopping.abort(new Error('this node is stopping'));
+    if (facts.state !== 'stopping' || !this.#proof.isProven) return;
+    await leaveStopNote({ ...this.#dependencies, clock: node.environment.clock, logger: node.logger });
   }
 
   // ——— what other components ask ———

@@ -50,8 +50,7 @@ export class ControlLoop {
   /** Call this once the node is stopping or has failed. Resolves when no control task runs any more. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    this.#dependencies.policy.stop();
-    await Promise.all(this.#running.values());
+    await Promise.all([this.#dependencies.policy.stop(), ...this.#running.values()]);
   }
 
   #turn(): void {

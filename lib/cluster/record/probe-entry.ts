@@ -1,7 +1,8 @@
 /**
  * Reads and writes the arbiter's second entry. A process that has just started puts a challenge there, and a
- * node that knows better replaces it with an objection. The leader record can't carry these messages, because
- * a newer record would fence a live primary. All methods throw if the arbiter does not answer in time.
+ * node that knows better replaces it with an objection. A primary that stops leaves a note there. The leader record
+ * can't carry these messages, because a newer record would fence a live primary. All methods throw if the arbiter
+ * does not answer in time.
  */
 import * as v from 'valibot';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
@@ -23,8 +24,18 @@ const CHALLENGE = v.object({
   endLsn: v.nullable(WHOLE_NUMBER),
 });
 
+const STOP_NOTE = v.object({
+  kind: v.literal('stop'),
+  /** The nonce of the leader record under which the primary has stopped. */
+  nonce: ID,
+  /** The end of its log. */
+  lsn: WHOLE_NUMBER,
+  chain: WHOLE_NUMBER,
+});
+
 const MESSAGE = v.variant('kind', [
   CHALLENGE,
+  STOP_NOTE,
   v.object({
     kind: v.literal('objection'),
     /** The nonce of the challenge. */
@@ -35,6 +46,7 @@ const MESSAGE = v.variant('kind', [
 ]);
 
 export type Challenge = v.InferOutput<typeof CHALLENGE>;
+export type StopNote = v.InferOutput<typeof STOP_NOTE>;
 export type ProbeMessage = v.InferOutput<typeof MESSAGE>;
 
 export interface ProbeReading {

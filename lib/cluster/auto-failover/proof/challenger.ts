@@ -4,6 +4,7 @@
  *
  * The challenge passes while the entry stays unchanged, once the others have had two polls to see it.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { messageOf, assert } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Environment } from '../../../env/environment.ts';
@@ -14,6 +15,7 @@ import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../../record/reading.ts';
 import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { Finding } from './proof-plan.ts';
+import { stopNoteOf } from './stop-note.ts';
 
 /** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
 export const OBJECTION_WINDOW_MS = 2 * IDLE_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
@@ -40,6 +42,8 @@ export interface ChallengerDependencies {
 interface Posted {
   readonly challenge: Challenge;
   readonly postedMs: number;
+  /** True if the challenge has replaced the note of this node's own stop. */
+  readonly followsStop: boolean;
   slowestCallMs: number;
 }
 
@@ -58,7 +62,8 @@ export class Challenger {
   /** A pass counts only while it is recent, because a node that has just come back may object at any time. */
   get finding(): Finding {
     const isStale = this.#nowMs() - this.#readMs > OBJECTION_WINDOW_MS;
-    return this.#finding.kind === 'passed' && isStale ? { kind: 'pending' } : this.#finding;
+    const isPass = this.#finding.kind === 'passed' || this.#finding.kind === 'follows-stop';
+    return isPass && isStale ? { kind: 'pending' } : this.#finding;
   }
 
   /** Posts the challenge or looks after it, and returns the time until the next call is due. */
@@ -100,9 +105,13 @@ export class Challenger {
     };
     const sentMs = this.#nowMs();
     if (!(await probe.replace(entry, challenge))) return this.#retryAfter(0);
-    this.#posted = { challenge, postedMs: this.#nowMs(), slowestCallMs: this.#nowMs() - sentMs };
+    const postedMs = this.#nowMs();
+    // The leader record is read again, because a replica may have taken over since the last reading.
+    const followsStop =
+      message?.kind === 'stop' && isDeepStrictEqual(message, stopNoteOf(own, await register.read()));
+    this.#posted = { challenge, postedMs, followsStop, slowestCallMs: postedMs - sentMs };
     this.#finding = { kind: 'pending' };
-    return READ_INTERVAL_MS;
+    return followsStop ? 0 : READ_INTERVAL_MS;
   }
 
   async #check(posted: Posted): Promise<number> {
@@ -122,7 +131,8 @@ export class Challenger {
     posted.slowestCallMs = Math.max(posted.slowestCallMs, this.#nowMs() - askedMs);
     const passesMs = postedMs + objectionWindowMs(posted.slowestCallMs);
     if (message.kind === 'objection') this.#finding = { kind: 'refuted', reason: message.reason };
-    else this.#finding = { kind: askedMs >= passesMs ? 'passed' : 'pending' };
+    else if (askedMs >= passesMs) this.#finding = { kind: 'passed' };
+    else this.#finding = { kind: posted.followsStop ? 'follows-stop' : 'pending' };
     return askedMs < passesMs ? Math.min(READ_INTERVAL_MS, passesMs - this.#nowMs()) : READ_INTERVAL_MS;
   }
 

@@ -56,6 +56,10 @@ export class Objector {
     const { clock, logger, facts, upstream, register, probe, proof } = this.#dependencies;
     const entry = await probe.read();
     const challenge = entry.message;
+    // The note says that no primary runs. This one has started without a challenge, or the arbiter was restored.
+    if (challenge?.kind === 'stop' && isPrimary(facts.peerState())) {
+      return (await probe.replace(entry, { kind: 'test', nonce: challenge.nonce })) ? 'done' : 'conflict';
+    }
     if (challenge?.kind !== 'challenge') return 'done';
     const { nonce } = challenge;
     if (this.#seen?.nonce !== nonce) this.#seen = { nonce, seenMs: clock.monotonicMs() };

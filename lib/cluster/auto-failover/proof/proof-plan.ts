@@ -12,6 +12,8 @@ import type { LeaderRecord } from '../../record/leader-record.ts';
 /** The result so far of one half of the start-up check: the challenge, or the comparison with the archive. */
 export type Finding =
   | { readonly kind: 'pending' | 'passed' }
+  /** The challenge has replaced the note of this node's own stop (stop-note.ts), and has not passed yet. */
+  | { readonly kind: 'follows-stop' }
   /** The store does not answer, or takes no writes. */
   | { readonly kind: 'unavailable'; readonly reason: string }
   | { readonly kind: 'refuted'; readonly reason: string };
@@ -120,6 +122,8 @@ function planChallenge(facts: ProofFacts, hasReachedHolder: boolean): ProofPlan 
   }
   // Without the arbiter, every write waits for all members. If they all follow, there is no other primary.
   if (challenge.kind === 'unavailable') return pending(challenge.reason, away.length === 0);
+  // A member that does not answer may have been promoted by force, and needs the time to object.
+  if (challenge.kind === 'follows-stop' && away.length === 0) return { kind: 'proven' };
   if (challenge.kind !== 'passed') return pending('it asks through the arbiter whether another node objects');
   return { kind: 'proven' };
 }
