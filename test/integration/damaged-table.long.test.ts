@@ -131,7 +131,9 @@ describe('a table that somebody has changed behind the back of its node', () => 
       isAlone ? 'deletes an expired row on a lone node' : 'repairs an expired row of a pair first',
       async () => {
         const node = await cluster.start('primary', { 'scrub-interval-ms': 0 });
-        const nodes = isAlone ? [node] : [node, await cluster.start('replica', { follow: node.url })];
+        const nodes = isAlone
+          ? [node]
+          : [node, await cluster.start('replica', { 'cache-bytes': 0, follow: node.url })];
         await connect(node.url).set('session', 'right', { ttl: '1h' });
         for (const each of nodes) await each.digest(await node.visibleLsn());
         await node.stop();
