@@ -1,5 +1,6 @@
 import { totalmem } from 'node:os';
 import { LIMITS, MIB } from '../base/limits.ts';
+import { cgroupLimitBytes } from './cgroup-limit.ts';
 
 /** The factor by which a node shrinks its caches and its backlog, so that they fit into a small memory. */
 export type MemoryScale = 1 | 0.5 | 0.25;
@@ -9,9 +10,9 @@ const AMPLE_BYTES = 900 * MIB;
 /** Threads and heaps do not shrink, and the table needs some page cache too. */
 const MODERATE_BYTES = 640 * MIB;
 
-/** The memory of the machine, or of the process's container or systemd unit if that is less. */
+/** The memory of the machine, or of the process's container, systemd unit or slice if that is less. */
 export function memoryLimitBytes(): number {
-  return Math.min(process.constrainedMemory() || Infinity, totalmem());
+  return Math.min(process.constrainedMemory() || Infinity, cgroupLimitBytes(), totalmem());
 }
 
 export function memoryScale(limitBytes = memoryLimitBytes()): MemoryScale {

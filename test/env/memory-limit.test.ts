@@ -2,6 +2,7 @@ import { totalmem } from 'node:os';
 import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { GIB, MIB } from '../../lib/base/limits.ts';
+import { cgroupLimitBytes } from '../../lib/env/cgroup-limit.ts';
 import { memoryLimitBytes, memoryScale } from '../../lib/env/memory-limit.ts';
 
 describe('the memory limit', () => {
@@ -10,7 +11,8 @@ describe('the memory limit', () => {
   it("is the container's, or the machine's if that is less or the only one", () => {
     const constrained = stub(process, 'constrainedMemory');
     const limits = [64 * MIB, 2 ** 64, 0].map((bytes) => (constrained.returns(bytes), memoryLimitBytes()));
-    expect(limits).to.deep.equal([64 * MIB, totalmem(), totalmem()]);
+    const otherBytes = Math.min(totalmem(), cgroupLimitBytes());
+    expect(limits).to.deep.equal([64 * MIB, otherBytes, otherBytes]);
   });
 
   it('scales caches down below 1 GiB, but not for the part that a kernel takes', () => {
