@@ -242,7 +242,7 @@ class LocalCluster {
       environment: this.#environment,
       client: new ShiplogClient({ transport, clock, url: plan.url, timeoutMs: PORT_CHECK_TIMEOUT_MS }),
       command: [...this.#options.self, 'serve', ...serveFlags(plan)],
-      variables: serveVariables(this.#context.variables),
+      variables: serveVariables(this.#context.variables, this.#plans.length),
       onWarning: (line) => {
         // Hide a node's warnings while the cluster shuts down, because every node then warns that it has lost
         // its peers.

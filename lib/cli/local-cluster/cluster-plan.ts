@@ -5,6 +5,7 @@
  */
 import { pathToFileURL } from 'node:url';
 import { ShiplogError } from '../../base/errors.ts';
+import { defaultCacheBytes, memoryLimitBytes } from '../../env/memory-limit.ts';
 import { commandLine } from '../../env/observe/command-line.ts';
 
 export interface PlannedNode {
@@ -201,12 +202,16 @@ const OWN_VARIABLES: ReadonlySet<string> = new Set([
 
 /**
  * Returns the environment variables for a node's process. The node inherits settings such as the log level.
- * The bound of the archive's size is only a default.
+ * The bound of the archive's size is only a default. So is the cache's size, which suits a node's share of the memory.
  */
 export function serveVariables(
   variables: Readonly<Record<string, string | undefined>>,
+  nodeCount: number,
 ): Record<string, string | undefined> {
-  const defaults = { SHIPLOG_ARCHIVE_MAX_BYTES: ARCHIVE_MAX_BYTES };
+  const defaults = {
+    SHIPLOG_ARCHIVE_MAX_BYTES: ARCHIVE_MAX_BYTES,
+    SHIPLOG_CACHE_BYTES: String(defaultCacheBytes(memoryLimitBytes() / nodeCount)),
+  };
   return Object.fromEntries(
     Object.entries({ ...defaults, ...variables }).filter(
       ([name]) => !OWN_VARIABLES.has(name) && !name.startsWith('NOTIFY_') && !name.startsWith('WATCHDOG_'),

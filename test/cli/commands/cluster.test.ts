@@ -18,6 +18,7 @@ import {
 import { addClusterCommand } from '../../../lib/cli/commands/cluster.ts';
 import { writeDurableJson } from '../../../lib/env/disk/durable-file.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { defaultCacheBytes, memoryLimitBytes } from '../../../lib/env/memory-limit.ts';
 import { startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { CLUSTER_PORTS, freePort } from '../../support/free-port.ts';
 import { shiplog } from '../shiplog-process.ts';
@@ -76,13 +77,23 @@ describe('cluster', () => {
         SHIPLOG_LOG_LEVEL: 'debug',
         PATH: '/bin',
       };
-      expect(serveVariables(variables)).to.deep.equal({
+      expect(serveVariables(variables, 1)).to.deep.equal({
         SHIPLOG_ARCHIVE_MAX_BYTES: '1GiB',
+        SHIPLOG_CACHE_BYTES: String(defaultCacheBytes()),
         SHIPLOG_LOG_LEVEL: 'debug',
         PATH: '/bin',
       });
-      const chosen = { SHIPLOG_ACK_DEFAULT: 'local', SHIPLOG_ARCHIVE_MAX_BYTES: '5GiB' };
-      expect(serveVariables(chosen)).to.deep.equal(chosen);
+      const chosen = {
+        SHIPLOG_ACK_DEFAULT: 'local',
+        SHIPLOG_ARCHIVE_MAX_BYTES: '5GiB',
+        SHIPLOG_CACHE_BYTES: '1GiB',
+      };
+      expect(serveVariables(chosen, 1)).to.deep.equal(chosen);
+    });
+
+    it('shares the memory among the caches of the nodes', () => {
+      const totalBytes = 5 * Number(serveVariables({}, 5)['SHIPLOG_CACHE_BYTES']);
+      expect(totalBytes).to.be.within(1, memoryLimitBytes() / 4);
     });
   });
 
