@@ -7,7 +7,7 @@ import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
 import { CommitUnderTest, Gate } from '../commit-under-test.ts';
 import { commitSingle } from '../../support/execute.ts';
 
-async function expirerUnderTest() {
+async function expirerUnderTest(options: { readonly deletesAheadMax?: number } = {}) {
   const test = await CommitUnderTest.create();
   const { table, groupCommit, clock } = test;
   const state = { isWritable: true, isAlone: true, seconds: 0 };
@@ -20,6 +20,7 @@ async function expirerUnderTest() {
     isWritable: () => state.isWritable,
     isAlone: () => state.isAlone,
     onSecond: () => (state.seconds += 1),
+    ...options,
   });
   const setFor = (key: string, ttlMs: number): Promise<unknown> =>
     commitSingle(groupCommit, { kind: 'timed-put', key, value: 'v', expiry: { ttlMs } });
@@ -86,6 +87,23 @@ describe('the expirer', () => {
     }
     expect((await test.clock.until(deletesAfter(0))).flat()).to.have.length(8_000);
     expect(rounds).to.be.below(8);
+    expirer.stop();
+  });
+
+  it('lets the store catch up when it makes over two deletes for each write by a client', async () => {
+    const { test, expirer, setFor, deletesAfter } = await expirerUnderTest({ deletesAheadMax: 512 });
+    const { clock } = test;
+    const deletedCount = async (): Promise<number> => (await clock.until(deletesAfter(0))).flat().length;
+    await clock.until(Promise.all(Array.from({ length: 1_200 }, (_, index) => setFor(`k${index}`, 5_000))));
+    await clock.advance(2_000);
+    const applies = new Gate();
+    test.gate.beforeApply = () => applies.pass();
+    await clock.advance(5_000);
+    // The first batch is set off against the writes of the keys.
+    expect(await deletedCount()).to.equal(2 * 512);
+    applies.open();
+    await clock.advance(1_000);
+    expect(await deletedCount()).to.equal(1_200);
     expirer.stop();
   });
 
