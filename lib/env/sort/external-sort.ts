@@ -6,7 +6,7 @@
  */
 import { KIB, MIB } from '../../base/limits.ts';
 import type { RunFile } from './run-file.ts';
-import { type Chunk, RunBuffer, RunReader, type SortedRecord, recordAt } from './run.ts';
+import { type Chunk, type Run, RunBuffer, RunReader, type SortedRecord, recordAt } from './run.ts';
 
 const RUN_BYTES = 32 * MIB;
 /** Bounds the memory that tiny records take besides their bytes. */
@@ -20,7 +20,7 @@ export class ExternalSort implements AsyncDisposable {
   readonly #createFile: () => Promise<RunFile>;
   readonly #runBytes: number;
   #file: RunFile | undefined;
-  #runs: (readonly Chunk[])[] = [];
+  #runs: Run[] = [];
   #buffer = new RunBuffer();
 
   /** @param createFile is called by the first `spill`. */
@@ -55,7 +55,7 @@ export class ExternalSort implements AsyncDisposable {
       const reads = await file.append(some);
       run.push(...reads.map((read, index) => ({ firstKey: recordAt(some[index]!, 0).key, read })));
     }
-    this.#runs.push(run);
+    this.#runs.push({ chunks: run, chunkBytes });
     this.#buffer.clear();
   }
 
@@ -69,12 +69,13 @@ export class ExternalSort implements AsyncDisposable {
       read: () => Promise.resolve(bytes),
     }));
     const queue: RunReader[] = [];
-    for (const [number, run] of [...this.#runs, last].entries()) enqueue(queue, new RunReader(run, number));
+    const runs = [...this.#runs, { chunks: last, chunkBytes: 0 }];
+    for (const [number, run] of runs.entries()) enqueue(queue, new RunReader(run, number));
     let group: SortedRecord[] = [];
     let groupBytes = 0;
     for (let reader = queue.pop(); reader !== undefined; reader = queue.pop()) {
-      const record = reader.record ?? (await reader.load());
-      reader.advance();
+      if (!reader.isLoaded) await reader.load();
+      const record = reader.take();
       enqueue(queue, reader);
       group.push(record);
       groupBytes += record.end - record.keyStart;

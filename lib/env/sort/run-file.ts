@@ -17,8 +17,11 @@ export interface RunFileOptions {
   readonly dataSync?: boolean;
 }
 
-/** @throws ShiplogError `store-failed` if the bytes have changed. */
-export type ReadChunk = () => Promise<Buffer>;
+/**
+ * Reads the chunk into `memory` if it fits there.
+ * @throws ShiplogError `store-failed` if the bytes have changed.
+ */
+export type ReadChunk = (memory: Buffer) => Promise<Buffer>;
 
 export class RunFile {
   readonly #file: DiskFile;
@@ -66,8 +69,8 @@ export class RunFile {
     throw new DiskFullError(`there is too little room to sort in ${dirname(path)}`);
   }
 
-  async #read(offset: number, sizeBytes: number, checksum: number): Promise<Buffer> {
-    const bytes = Buffer.allocUnsafe(sizeBytes);
+  async #read(offset: number, sizeBytes: number, checksum: number, memory: Buffer): Promise<Buffer> {
+    const bytes = sizeBytes <= memory.length ? memory.subarray(0, sizeBytes) : Buffer.allocUnsafe(sizeBytes);
     if ((await this.#file.readAt(offset, bytes)) === sizeBytes && crc32(bytes) === checksum) return bytes;
     throw new ShiplogError(
       'store-failed',

@@ -14,7 +14,13 @@ export interface Chunk {
   readonly read: ReadChunk;
 }
 
-/** A record in a chunk. The chunk is never overwritten, so the record stays valid. */
+export interface Run {
+  readonly chunks: readonly Chunk[];
+  /** The memory that reading the chunks takes. A chunk with a single record may need more. */
+  readonly chunkBytes: number;
+}
+
+/** A record within `bytes`. */
 export interface SortedRecord {
   /** The key's bytes as Latin-1. Such strings compare as their bytes do. */
   readonly key: string;
@@ -88,29 +94,44 @@ export class RunBuffer {
 export class RunReader {
   /** Undefined at the end of the run. */
   key: string | undefined;
-  /** Undefined until `load` has read the chunk. */
-  record: SortedRecord | undefined;
   /** Later runs have higher numbers. */
   readonly number: number;
   readonly #chunks: readonly Chunk[];
+  /** A new buffer for each chunk would live long enough to wait for a full garbage collection, with hundreds of others. */
+  readonly #memory: Buffer;
   #chunkIndex = 0;
+  #record: SortedRecord | undefined;
 
-  constructor(chunks: readonly Chunk[], number: number) {
+  constructor({ chunks, chunkBytes }: Run, number: number) {
     this.#chunks = chunks;
+    this.#memory = Buffer.allocUnsafeSlow(chunkBytes);
     this.number = number;
     this.key = chunks[0]?.firstKey;
   }
 
-  async load(): Promise<SortedRecord> {
-    return (this.record = recordAt(await this.#chunks[this.#chunkIndex]!.read(), 0));
+  get isLoaded(): boolean {
+    return this.#record !== undefined;
   }
 
-  advance(): void {
-    const { bytes, end } = this.record!;
-    this.record = end < bytes.length ? recordAt(bytes, end) : undefined;
-    if (this.record === undefined) this.#chunkIndex += 1;
-    this.key = this.record?.key ?? this.#chunks[this.#chunkIndex]?.firstKey;
+  async load(): Promise<void> {
+    this.#record = recordAt(await this.#chunks[this.#chunkIndex]!.read(this.#memory), 0);
   }
+
+  /** Returns the next record, which must be loaded. It stays valid when the next chunk is read. */
+  take(): SortedRecord {
+    const record = this.#record!;
+    const { bytes, end } = record;
+    this.#record = end < bytes.length ? recordAt(bytes, end) : undefined;
+    if (this.#record === undefined) this.#chunkIndex += 1;
+    this.key = this.#record?.key ?? this.#chunks[this.#chunkIndex]?.firstKey;
+    return bytes.length <= this.#memory.length ? copyOf(record) : record;
+  }
+}
+
+function copyOf({ key, bytes, keyStart, valueStart, end }: SortedRecord): SortedRecord {
+  const copy = Buffer.allocUnsafe(end - keyStart);
+  bytes.copy(copy, 0, keyStart, end);
+  return { key, bytes: copy, keyStart: 0, valueStart: valueStart - keyStart, end: copy.length };
 }
 
 export function recordAt(bytes: Buffer, start: number): SortedRecord {

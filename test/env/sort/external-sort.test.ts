@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { expect } from 'chai';
-import { stub } from 'sinon';
+import { spy, stub } from 'sinon';
 import { DiskFullError } from '../../../lib/base/errors.ts';
 import { MIB } from '../../../lib/base/limits.ts';
 import { ExternalSort } from '../../../lib/env/sort/external-sort.ts';
@@ -48,6 +48,19 @@ describe('an external sort', () => {
       expect(await recordsOf(sort)).to.deep.equal(expected);
     });
   }
+
+  it('reads all chunks of a run into one buffer, and keeps the earlier records valid', async () => {
+    const open = spy(disk, 'open');
+    await using sort = newSort();
+    const values = Array.from({ length: 20 }, (_, index) => Buffer.alloc(MIB / 16, index));
+    for (const value of values) sort.add('key', value);
+    await sort.spill();
+    const readAt = spy(await open.firstCall.returnValue, 'readAt');
+    const records = await recordsOf(sort);
+    expect(records.map(({ value }) => value[0])).to.deep.equal(values.map((value) => value[0]));
+    expect(readAt.callCount).to.be.above(1);
+    expect(new Set(readAt.args.map(([, bytes]) => bytes.buffer)).size).to.equal(1);
+  });
 
   it('gives its file no name, so that even a killed process leaves nothing behind', async () => {
     await using sort = newSort();
