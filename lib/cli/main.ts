@@ -12,6 +12,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import { ShiplogError, isShiplogError, messageOf } from '../base/errors.ts';
 import { COMMANDS, IS_CHECKOUT } from '../base/installation.ts';
 import { createRealEnvironment } from '../env/real-environment.ts';
+import { shrinkThreadHeaps } from '../env/thread-heaps.ts';
 import { TransportError } from '../env/network/transport.ts';
 import { ClientTls } from './connection/client-tls.ts';
 import { ClientToken } from './connection/client-token.ts';
@@ -68,6 +69,7 @@ async function run(): Promise<void> {
           // Make new files private to this user, because other users must not read the data. SQLite creates
           // its files with the process's umask.
           process.umask(0o077);
+          shrinkThreadHeaps();
           return startServedNode(input);
         },
         cluster: {
