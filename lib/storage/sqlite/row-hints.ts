@@ -14,12 +14,14 @@
  * The hints don't depend on the index, so they also serve as a witness for its entries (see key-index.ts).
  */
 import { mixText, scatter } from '../../base/text-hash.ts';
+import { memoryScale } from '../../env/memory-limit.ts';
 
 const SLOTS_PER_BUCKET = 8;
 const WORDS_PER_SLOT = 2;
 const WORDS_PER_BUCKET = SLOTS_PER_BUCKET * WORDS_PER_SLOT;
 /** These take 1 MiB. */
 const BUCKETS_MIN = 2 ** 14;
+/** These take 128 MiB. A small memory allows fewer, and more of a large table's keys then go without a hint. */
 const BUCKETS_MAX = 2 ** 21;
 /** The bits of the hash that even the smallest table uses for the bucket. A slot has those of the row id there. */
 const LOW_BITS = BUCKETS_MIN - 1;
@@ -42,6 +44,7 @@ export class RowHints {
   readonly #state: Int32Array;
   /** 1 for each bucket that has had no room for a key's hint. */
   readonly #hasDropped: Uint8Array;
+  readonly #bucketsMax = BUCKETS_MAX * memoryScale();
 
   constructor(shared = new SharedArrayBuffer(SLOT_BYTES + STATE_BYTES + BUCKETS_MAX)) {
     this.shared = shared;
@@ -64,7 +67,7 @@ export class RowHints {
   add(key: string, rowId: number): void {
     const bucketCount = this.#state[STATE.bucketCount]!;
     const isCrowded = this.#state[STATE.hintCount]! >= HINTS_PER_BUCKET_MAX * bucketCount;
-    if (isCrowded && bucketCount < BUCKETS_MAX) this.#double(bucketCount);
+    if (isCrowded && bucketCount < this.#bucketsMax) this.#double(bucketCount);
     this.set(key, rowId);
   }
 

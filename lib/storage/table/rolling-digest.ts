@@ -18,6 +18,8 @@
  * Rows are identified by row id. A manual `VACUUM` renumbers them, which looks like damage until the node
  * restarts.
  */
+import { memoryScale } from '../../env/memory-limit.ts';
+
 /** With this modulus, adding a transaction's changes to a sum never exceeds JavaScript's safe integers. */
 const SUM_MODULUS = 2 ** 48;
 
@@ -132,7 +134,7 @@ export class RollingDigest {
 }
 
 const PAGE_ROWS = 4096;
-/** Limits the cache of row digests to 64 MiB, or 16 million rows. */
+/** Limits the cache of row digests to 64 MiB, or 16 million rows. A small memory allows less. */
 const PAGES_MAX = 4096;
 
 /**
@@ -141,6 +143,7 @@ const PAGES_MAX = 4096;
  */
 class RememberedRows {
   readonly #pages = new Map<number, Uint32Array>();
+  readonly #pagesMax = PAGES_MAX * memoryScale();
   /** The page that was used last. Rows are written in id order, so the next access usually needs it too. */
   #page: Uint32Array = new Uint32Array(PAGE_ROWS);
   #pageNumber = -1;
@@ -171,7 +174,7 @@ class RememberedRows {
   }
 
   #add(pageNumber: number): Uint32Array {
-    if (this.#pages.size >= PAGES_MAX) this.#pages.delete(this.#pages.keys().next().value!);
+    if (this.#pages.size >= this.#pagesMax) this.#pages.delete(this.#pages.keys().next().value!);
     this.#page = new Uint32Array(PAGE_ROWS);
     this.#pageNumber = pageNumber;
     this.#pages.set(pageNumber, this.#page);

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { restore, stub } from 'sinon';
+import { MIB } from '../../../lib/base/limits.ts';
 import { RowHints } from '../../../lib/storage/sqlite/row-hints.ts';
 
 const KEY_COUNT = 200_000;
@@ -16,6 +18,8 @@ describe('RowHints', () => {
     hints = new RowHints();
   });
 
+  afterEach(() => restore());
+
   function giveAll(keyCount: number): void {
     for (let rowId = 1; rowId <= keyCount; rowId += 1) hints.add(`key:${rowId}`, rowId);
   }
@@ -25,6 +29,14 @@ describe('RowHints', () => {
     giveAll(KEY_COUNT);
     expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.99);
     expect(hintedShare(new RowHints(hints.shared), KEY_COUNT)).to.be.above(0.99);
+  });
+
+  it('stays within 32 MiB of a small memory, and still knows most rows', () => {
+    stub(process, 'constrainedMemory').returns(512 * MIB);
+    hints = new RowHints();
+    giveAll(2_200_000);
+    expect(Buffer.from(hints.shared, 32 * MIB, MIB).equals(Buffer.alloc(MIB))).to.equal(true);
+    expect(hintedShare(hints, KEY_COUNT)).to.be.above(0.98);
   });
 
   it('rarely returns a hint for an unknown key', () => {

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { restore, spy, stub } from 'sinon';
+import { MIB } from '../../../lib/base/limits.ts';
 import { digestOfRow } from '../../../lib/protocol/row.ts';
 import { RollingDigest } from '../../../lib/storage/table/rolling-digest.ts';
 
@@ -7,6 +9,18 @@ function digestOf(key: string, value: string, lsn: number): number {
 }
 
 describe('RollingDigest', () => {
+  afterEach(() => restore());
+
+  it('remembers only four million rows in a small memory', () => {
+    stub(process, 'constrainedMemory').returns(512 * MIB);
+    const readRow = spy(() => 1);
+    const digest = new RollingDigest(readRow);
+    digest.endScan();
+    for (let rowId = 1; rowId < 4_300_000; rowId += 4_096) digest.note(rowId, 1, true);
+    digest.note(1, 2, false);
+    expect(readRow.callCount).to.equal(1);
+  });
+
   it('has no two equal sums among all pairs of neighbouring rows', () => {
     const sums = new Set<number>();
     for (let lsn = 1; lsn <= 10_000; lsn += 1) {
