@@ -2,11 +2,11 @@ import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { readDeadlineSlice } from '../../../lib/storage/sqlite/expiry-reads.ts';
-import { ExpirySchedule, SCAN_SPAN_MS } from '../../../lib/storage/table/expiry-schedule.ts';
+import { ExpirySchedule, LONG_RUN_ROWS, SCAN_SPAN_MS } from '../../../lib/storage/table/expiry-schedule.ts';
 import { ExpiryBlocks } from '../../../lib/storage/sqlite/expiry-blocks.ts';
 import { checksumOfRow } from '../../../lib/storage/sqlite/row-checksum.ts';
 import { createSchema } from '../../../lib/storage/sqlite/schema.ts';
-import type { DeadlineSliceRequest, Scanner } from '../../../lib/storage/table/scans.ts';
+import type { DeadlineSliceRequest, DueRowsRequest, Scanner } from '../../../lib/storage/table/scans.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { scannerOf } from './scanner-of.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
@@ -106,6 +106,26 @@ describe('the expiry schedule', () => {
   );
 
   for (const entriesMax of [8, 1_000]) {
+    it("takes a long run of due rows in the table's order, and later rows by their times again", async () => {
+      const taken: number[] = [];
+      const schedule = new ExpirySchedule({
+        scan: (name, request) => {
+          if (name === 'deadlineSlice') return Promise.resolve({ deadlines: [] } as never);
+          taken.push(...(request as DueRowsRequest).rowIds);
+          return Promise.resolve([] as never);
+        },
+      });
+      /** Higher row ids expire earlier. */
+      const expire = async (count: number): Promise<readonly number[]> => {
+        for (let rowId = 1; rowId <= count; rowId += 1) schedule.noteWritten([START_MS - rowId, rowId]);
+        await schedule.dueKeys(START_MS, 2);
+        return taken.splice(0);
+      };
+      await expire(0);
+      expect((await expire(LONG_RUN_ROWS + 5)).slice(LONG_RUN_ROWS - 1)).to.deep.equal([6, 1, 2, 3, 4, 5]);
+      expect(await expire(3)).to.deep.equal([3, 2, 1]);
+    });
+
     it(`finds the same keys as a scan of the table, with room for ${entriesMax} entries`, async () => {
       const property = fc.asyncProperty(steps, async (list) => {
         const table = new ScheduledTable(entriesMax);
