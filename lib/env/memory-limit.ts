@@ -9,6 +9,8 @@ export type MemoryScale = 1 | 0.5 | 0.25;
 const AMPLE_BYTES = 900 * MIB;
 /** Threads and heaps do not shrink, and the table needs some page cache too. */
 const MODERATE_BYTES = 640 * MIB;
+/** Besides its row cache, a node may need this much for a full backlog, a large table's hints, and its threads. */
+const NODE_BYTES = 960 * MIB;
 
 /** The memory of the machine, or of the process's container, systemd unit or slice if that is less. */
 export function memoryLimitBytes(): number {
@@ -26,6 +28,6 @@ export function smallCacheBytes(limitBytes = memoryLimitBytes()): number {
 
 /** A quarter of the memory, as far as the rest of the node leaves that. */
 export function defaultCacheBytes(limitBytes = memoryLimitBytes()): number {
-  const shareBytes = Math.min(limitBytes / 4, (limitBytes - AMPLE_BYTES) / 2, LIMITS.cacheBytesMax);
+  const shareBytes = Math.min(limitBytes / 4, limitBytes - NODE_BYTES, LIMITS.cacheBytesMax);
   return Math.max(Math.floor(shareBytes / MIB) * MIB, smallCacheBytes(limitBytes));
 }
