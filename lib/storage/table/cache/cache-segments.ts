@@ -130,5 +130,6 @@ function referenceOf({ id }: Segment, offset: number): number {
 function newMemory(wordCount: number): EntryMemory {
   const length = 4 * wordCount;
   const buffer = new ArrayBuffer(length, length < RESIZABLE_BYTES_MIN ? {} : { maxByteLength: length });
-  return { bytes: Buffer.from(buffer, 0, length), words: new Uint32Array(buffer, 0, wordCount) };
+  // Views without a length of their own are the faster ones on a resizable buffer.
+  return { bytes: Buffer.from(buffer), words: new Uint32Array(buffer) };
 }
