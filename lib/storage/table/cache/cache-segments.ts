@@ -13,6 +13,8 @@ const SEGMENT_WORDS_MAX = 2 ** OFFSET_BITS;
 const SEGMENT_COUNT_MIN = 16;
 /** A resizable buffer takes whole pages from the system, which is not worth it for a smaller one. */
 const RESIZABLE_BYTES_MIN = 1 * MIB;
+const CACHE_LINE_WORDS = 16;
+const TOUCHED_LINES = 4;
 
 interface Segment extends EntryMemory {
   readonly id: number;
@@ -49,11 +51,14 @@ export class CacheSegments {
     entry.goTo(this.#segmentOf(reference), (reference - 1) & (SEGMENT_WORDS_MAX - 1), reference);
   }
 
-  /** Reads an entry's first two cache lines. */
+  /** Reads the first cache lines of an entry, whose size is not known yet. */
   touch(reference: number): number {
     const { words } = this.#segmentOf(reference);
     const offset = (reference - 1) & (SEGMENT_WORDS_MAX - 1);
-    return words[offset]! ^ words[Math.min(offset + 16, this.segmentWords - 1)]!;
+    const end = Math.min(offset + TOUCHED_LINES * CACHE_LINE_WORDS, this.segmentWords);
+    let seen = 0;
+    for (let word = offset; word < end; word += CACHE_LINE_WORDS) seen ^= words[word]!;
+    return seen;
   }
 
   /** Moves `entry` to `size` new words. Returns false if that would take more than `bytesMax` of segments. */

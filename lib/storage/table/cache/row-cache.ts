@@ -44,8 +44,7 @@ export class RowCache implements CachedRows {
   readonly #moved = new CacheEntry();
   /** The hashes of keys that the full cache has turned away. */
   readonly #misses: Int32Array;
-  /** Scratch space for `prefetch`. */
-  #fetched = new Uint32Array(0);
+  #scratch = new Uint32Array(0);
   #readCount = 0;
   #lossCount = 0;
 
@@ -104,25 +103,34 @@ export class RowCache implements CachedRows {
     return expiresAtMs !== null && expiresAtMs <= this.#nowMs() ? undefined : entry;
   }
 
+  prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
+    if (count < 2) return;
+    const hashes = this.#scratchFor(count);
+    for (let index = 0; index < count; index += 1)
+      hashes[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
+    this.prefetchHashes(hashes, count);
+  }
+
   /**
    * Each lookup needs two slow memory reads: the slot, and then the entry. This method reads the slots of all keys
    * first, and then all their entries. The processor can then overlap the reads.
    */
-  prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
+  prefetchHashes(hashes: Uint32Array, count: number): void {
     if (count < 2) return;
-    if (this.#fetched.length <= count) this.#fetched = new Uint32Array(2 * count);
-    const fetched = this.#fetched;
+    const references = this.#scratchFor(count);
     let seen = 0;
+    for (let index = 0; index < count; index += 1) seen ^= this.#index.touch(hashes[index]!);
+    for (let index = 0; index < count; index += 1) references[index] = this.#index.find(hashes[index]!, 0);
     for (let index = 0; index < count; index += 1) {
-      fetched[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
-    }
-    for (let index = 0; index < count; index += 1) seen ^= this.#index.touch(fetched[index]!);
-    for (let index = 0; index < count; index += 1) fetched[index] = this.#index.find(fetched[index]!, 0);
-    for (let index = 0; index < count; index += 1) {
-      if (fetched[index] !== 0) seen ^= this.#segments.touch(fetched[index]!);
+      if (references[index] !== 0) seen ^= this.#segments.touch(references[index]!);
     }
     // Store `seen`, so that the compiler does not remove the reads above as dead code.
-    fetched[count] = seen;
+    references[count] = seen;
+  }
+
+  #scratchFor(count: number): Uint32Array {
+    if (this.#scratch.length <= count) this.#scratch = new Uint32Array(2 * count);
+    return this.#scratch;
   }
 
   /** Offers a key after a miss. Without `row`, the key is cached as missing. */
@@ -148,7 +156,8 @@ export class RowCache implements CachedRows {
     const oldSize = old?.size ?? 0;
     const wasRead = old?.isRead ?? false;
     let entry = old;
-    if (old === undefined || old.isAbsent || oldSize !== size) {
+    const isInPlace = old !== undefined && !old.isAbsent && oldSize === size;
+    if (!isInPlace) {
       if (old !== undefined) this.#remove(old);
       const isAdmitted = isPut && (old !== undefined || this.hasRoom);
       if (isPut && !isAdmitted) this.#lossCount += 1;
@@ -160,7 +169,7 @@ export class RowCache implements CachedRows {
       entry.isRead = wasRead;
       source.copy(entry.bytes, entry.keyStart, keyStart, end);
     }
-    this.#clean(Math.max(oldSize, entry === undefined ? 0 : size));
+    if (!isInPlace) this.#clean(Math.max(oldSize, entry === undefined ? 0 : size));
   }
 
   /** Leaves the memory to the garbage collector, because freeing it here would block. */
