@@ -111,10 +111,13 @@ export class CacheEntry implements CachedRow {
 
   hasKey(source: Uint8Array, start: number, end: number): boolean {
     if (this.#keyBytes !== end - start) return false;
-    // `isSameKey` would get slower for all its callers if it also met resizable buffers.
-    const { bytes } = this;
-    for (let index = start, own = this.keyStart; index < end; index += 1, own += 1) {
-      if (bytes[own] !== source[index]) return false;
+    // Each access to a resizable buffer is slow, so this reads four bytes at once. x64 and arm64 are little-endian.
+    const words = this.#words;
+    for (let index = start, word = this.#offset + HEADER_BYTES / 4; index < end; word += 1) {
+      let own = words[word]!;
+      for (const wordEnd = Math.min(index + 4, end); index < wordEnd; index += 1, own >>= 8) {
+        if ((own & 0xff) !== source[index]) return false;
+      }
     }
     return true;
   }
