@@ -106,8 +106,9 @@ export class RowCache implements CachedRows {
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void {
     if (count < 2) return;
     const hashes = this.#scratchFor(count);
-    for (let index = 0; index < count; index += 1)
+    for (let index = 0; index < count; index += 1) {
       hashes[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
+    }
     this.prefetchHashes(hashes, count);
   }
 
