@@ -15,7 +15,7 @@ describe('a large row in memory', () => {
     await server.memory.keys();
     await (await server.fetch('/get/k')).text();
     const { rows } = server.node.reads.hotReads()!;
-    const { bytes, valueStart, valueEnd } = rows.find(Buffer.from('k'), 0, 1)!;
+    const { bytes } = rows.find(Buffer.from('k'), 0, 1)!;
     const socket = connect(server.port, '127.0.0.1');
     await once(socket, 'connect');
     socket.pause();
@@ -24,7 +24,7 @@ describe('a large row in memory', () => {
         'GET /get/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n',
     );
     await new Promise((resolve) => setTimeout(resolve, 300));
-    bytes.fill('b', valueStart, valueEnd);
+    bytes.fill('b');
     const chunks: Buffer[] = [];
     for await (const chunk of socket) chunks.push(chunk as Buffer);
     const bodies = Buffer.concat(chunks)
