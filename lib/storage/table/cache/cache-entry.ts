@@ -8,6 +8,7 @@
  */
 import { MIB } from '../../../base/limits.ts';
 import type { CachedRow } from '../../hot-reads.ts';
+import { isSameKey } from '../key-hash.ts';
 
 const HEADER_BYTES = 24;
 const HASH = 0;
@@ -110,16 +111,7 @@ export class CacheEntry implements CachedRow {
   }
 
   hasKey(source: Uint8Array, start: number, end: number): boolean {
-    if (this.#keyBytes !== end - start) return false;
-    // Each access to a resizable buffer is slow, so this reads four bytes at once. x64 and arm64 are little-endian.
-    const words = this.#words;
-    for (let index = start, word = this.#offset + HEADER_BYTES / 4; index < end; word += 1) {
-      let own = words[word]!;
-      for (const wordEnd = Math.min(index + 4, end); index < wordEnd; index += 1, own >>= 8) {
-        if ((own & 0xff) !== source[index]) return false;
-      }
-    }
-    return true;
+    return this.#keyBytes === end - start && isSameKey(this.bytes, this.keyStart, source, start, end);
   }
 
   /** Writes the first half of the header. The caller writes the key and the value. */

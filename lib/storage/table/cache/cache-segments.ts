@@ -1,18 +1,20 @@
 /**
- * The row cache's memory: segments of equal size, which are allocated as needed and given back one by one.
+ * The row cache's memory: segments of equal size, which are taken and freed one by one.
  *
  * New entries are appended to the newest segment. A removed entry stays in its place as *garbage*. To reclaim that,
  * the cache *cleans* a segment: it moves or removes each entry in turn, and the segment is freed after the last.
+ *
+ * Segments lie in *slabs* of 32 MiB. `malloc` maps so large a block by itself, and so returns it to the system once it
+ * is collected. New segments take the lowest free id, so the later slabs drain when the table shrinks.
+ * Resizable buffers would return memory sooner, but are slower to access.
  */
-import { MIB } from '../../../base/limits.ts';
 import type { CacheEntry, EntryMemory } from './cache-entry.ts';
 
 /** A reference is 1 plus the segment's id and the offset in it, in 32 bits. That allows 16 GiB. */
 const OFFSET_BITS = 20;
 const SEGMENT_WORDS_MAX = 2 ** OFFSET_BITS;
 const SEGMENT_COUNT_MIN = 16;
-/** A resizable buffer takes whole pages from the system, which is not worth it for a smaller one. */
-const RESIZABLE_BYTES_MIN = 1 * MIB;
+const SLAB_SEGMENTS = 8;
 const CACHE_LINE_WORDS = 16;
 const TOUCHED_LINES = 4;
 
@@ -25,11 +27,9 @@ interface Segment extends EntryMemory {
 
 export class CacheSegments {
   readonly segmentWords: number;
-  readonly #byId: Segment[] = [];
+  readonly #byId: (Segment | undefined)[] = [];
   /** The oldest comes first. */
   readonly #used: Segment[] = [];
-  /** Only the last one still has its memory, which spares a busy cache the page faults. */
-  readonly #freed: Segment[] = [];
   #beingCleaned: Segment | undefined;
   #garbageWords = 0;
 
@@ -109,9 +109,17 @@ export class CacheSegments {
   }
 
   #beginSegment(): Segment {
-    const freed = this.#freed.pop();
-    const id = freed?.id ?? this.#byId.length;
-    const { bytes, words } = freed?.words.length ? freed : newMemory(this.segmentWords);
+    const freeId = this.#byId.indexOf(undefined);
+    const id = freeId === -1 ? this.#byId.length : freeId;
+    const length = 4 * this.segmentWords;
+    const place = id % SLAB_SEGMENTS;
+    // Only its segments hold a slab, so it is collected after the last.
+    const neighbour = this.#byId
+      .slice(id - place, id - place + SLAB_SEGMENTS)
+      .find((each) => each !== undefined);
+    const slab = neighbour?.words.buffer ?? new ArrayBuffer(SLAB_SEGMENTS * length);
+    const bytes = Buffer.from(slab, place * length, length);
+    const words = new Uint32Array(slab, place * length, this.segmentWords);
     const segment = { id, bytes, words, usedWords: 0, cleanedWords: 0, garbageWords: 0 };
     this.#byId[id] = segment;
     this.#used.push(segment);
@@ -121,20 +129,10 @@ export class CacheSegments {
   #free(segment: Segment): void {
     this.#used.splice(this.#used.indexOf(segment), 1);
     this.#garbageWords -= segment.garbageWords;
-    // This returns the memory at once. The garbage collector may take long, and `malloc` may keep it for good.
-    const spare = this.#freed.at(-1)?.words.buffer as ArrayBuffer | undefined;
-    if (spare?.resizable === true) spare.resize(0);
-    this.#freed.push(segment);
+    this.#byId[segment.id] = undefined;
   }
 }
 
 function referenceOf({ id }: Segment, offset: number): number {
   return 1 + id * SEGMENT_WORDS_MAX + offset;
-}
-
-function newMemory(wordCount: number): EntryMemory {
-  const length = 4 * wordCount;
-  const buffer = new ArrayBuffer(length, length < RESIZABLE_BYTES_MIN ? {} : { maxByteLength: length });
-  // Views without a length of their own are the faster ones on a resizable buffer.
-  return { bytes: Buffer.from(buffer), words: new Uint32Array(buffer) };
 }

@@ -173,7 +173,6 @@ export class RowCache implements CachedRows {
     if (!isInPlace) this.#clean(Math.max(oldSize, entry === undefined ? 0 : size));
   }
 
-  /** Leaves the memory to the garbage collector, because freeing it here would block. */
   clear(): void {
     this.#index = new CacheIndex(this.#bytesMax);
     this.#segments = new CacheSegments(this.#bytesMax);

@@ -203,14 +203,18 @@ describe('RowCache', () => {
 
   it('gives its memory back as rows are deleted', () => {
     const cache = new TextCache(1_024 * MIB);
-    const keys = Array.from({ length: 1_000 }, (_, index) => `key${index}`);
-    for (const key of keys) cache.update(key, row('v'.repeat(100_000)));
-    const buffers = new Set(
-      keys.map((key) => cache.cache.find(Buffer.from(key), 0, key.length)!.bytes.buffer),
-    );
+    const keys = Array.from({ length: 2_000 }, (_, index) => `key${index}`);
+    const slabsOf = (some: readonly string[]): Set<ArrayBufferLike> =>
+      new Set(some.map((key) => cache.cache.find(Buffer.from(key), 0, key.length)!.bytes.buffer));
+    const writeAll = (): void => keys.forEach((key) => cache.update(key, row('v'.repeat(100_000))));
+    writeAll();
+    const slabs = slabsOf(keys);
     for (const key of keys.filter((_, index) => index % 20 !== 0)) cache.drop(key);
-    expect([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).to.be.below(32 * MIB);
-    expect(keys.filter((key) => cache.get(key) !== undefined)).to.have.length(50);
+    expect(cache.cache.sizeBytes).to.be.below(36 * MIB);
+    expect(keys.filter((key) => cache.get(key) !== undefined)).to.have.length(100);
+    // It would use again any slab that it still holds.
+    writeAll();
+    expect(slabsOf(keys).intersection(slabs).size).to.be.at.most(slabs.size / 2);
   });
 
   it('does not grow with reads of missing keys, and keeps one that is read again', () => {
