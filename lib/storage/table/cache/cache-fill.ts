@@ -8,6 +8,7 @@ import { OperationCursor, encodeOperations } from '../../../protocol/operation-c
 import type { KeyedRow } from '../../../protocol/row.ts';
 import { hashOfKey } from '../key-hash.ts';
 import type { ScannedRows } from '../store.ts';
+import { ENTRY_WORDS_MAX } from './cache-entry.ts';
 import type { RowCache } from './row-cache.ts';
 
 /** What the fill needs to know about the writes that SQLite lacks. */
@@ -95,7 +96,9 @@ export class CacheFill {
   }
 }
 
-export function scannedRowsOf(rows: readonly KeyedRow[], atLsn: number): ScannedRows {
+/** Leaves out the rows that are too large for the cache, so that no thread copies them. */
+export function scannedRowsOf(soundRows: readonly KeyedRow[], atLsn: number): ScannedRows {
+  const rows = soundRows.filter(({ value }) => value.length < 4 * ENTRY_WORDS_MAX);
   const puts = encodeOperations(
     rows.map(({ key, value, expiresAtMs }) =>
       expiresAtMs === null ? { kind: 'put', key, value } : { kind: 'put', key, value, expiresAtMs },

@@ -178,6 +178,15 @@ describe('filling the row cache', () => {
     expect([table.cacheFill.isComplete, missCount()]).to.deep.equal([true, 0]);
   });
 
+  it('gets no scanned row that is too large for it', async () => {
+    await store.apply([log.write(put('large', 'x'.repeat(2 * MIB)))]);
+    start(64 * MIB);
+    const keep = spy(table.cacheFill, 'keep');
+    await scrubber.check();
+    expect(keep.args.reduce((sum, [{ lsns }]) => sum + lsns.length, 0)).to.equal(KEYS.length);
+    expect([table.cacheFill.isComplete, table.get('large')?.value.length]).to.deep.equal([true, 2 * MIB]);
+  });
+
   it('spares the disk for cached keys, also in reads for a write', async () => {
     start(64 * MIB);
     table.get('key1');
