@@ -2,7 +2,7 @@
  * Scans the whole table slowly and repeatedly, to find rows that another program or the disk has changed (see
  * rolling-digest.ts). Finding them early matters: the repair needs a node that is still healthy.
  *
- * The same scans fill the row cache. While one does, it does not pause.
+ * The same scans fill the row cache. A scan that fills it does not pause.
  */
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { CacheFill } from './cache/cache-fill.ts';

@@ -1,8 +1,8 @@
 /**
  * Fills the row cache from the scans of the table, and knows whether it has every row.
  *
- * It has, once a scan has offered it all rows and it has lost none since that scan began. Rows that are too large
- * for it, or damaged, don't count.
+ * The cache is complete if a scan has offered it all rows, and it has lost none since that scan began. Rows that
+ * are damaged or too large don't count.
  */
 import { OperationCursor, encodeOperations } from '../../../protocol/operation-codec.ts';
 import type { KeyedRow } from '../../../protocol/row.ts';
@@ -23,7 +23,7 @@ export class CacheFill {
   readonly #table: PendingState;
   /** The cache's `lossCount` as last seen, and an LSN that is no older than any row that it has lost. */
   #losses = { count: 0, throughLsn: 0 };
-  /** The `lossCount` at which the last scan began that could bring back all lost rows. */
+  /** The `lossCount` at which the last scan began that could bring back all lost rows, or -1 if it gave up. */
   #scannedAt = 0;
   #state: 'incomplete' | 'filling' | 'filled' = 'incomplete';
   #hasScanAddedRows = false;

@@ -1,4 +1,4 @@
-/** Passes writes to the row cache in groups. In a large cache, each would otherwise wait for the memory by itself. */
+/** Passes writes to the row cache in groups. The processor can then overlap their slow memory reads. */
 import { OperationCursor } from '../../../protocol/operation-codec.ts';
 import type { RowCache } from './row-cache.ts';
 
@@ -37,7 +37,7 @@ export class CacheUpdates {
       this.#cache.update(this.#bytes, operation, this.#hashes[index]!, this.#lsns[index]!);
     }
     this.#count = 0;
-    // The bytes may be many, and must not stay alive.
+    // Let go of the buffer, which may be large.
     this.#bytes = NO_BYTES;
     operation.reset(NO_BYTES);
   }

@@ -71,7 +71,7 @@ export class RowCache implements CachedRows {
     return 4 * this.#segments.usedWords + this.#index.sizeBytes;
   }
 
-  /** The margin keeps the room that an eviction leaves from letting any row in. */
+  /** An eviction leaves a little room. The margin keeps that from admitting a row at its first miss. */
   get hasRoom(): boolean {
     return this.#roomBytes > this.#segments.segmentWords;
   }
