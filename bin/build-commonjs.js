@@ -14,7 +14,7 @@ const TARGET = join(SOURCE, 'commonjs');
 /** Matches what no program imports: the browser's console, the command line, and the code that only it uses. */
 const UNEXPORTED = /^(console|cli|tools|redis\/(server|import|export))\//;
 /** Matches the modules that run as programs of their own, in a thread or a child process. */
-const PROGRAMS = /\/(sqlite-worker|node-main)\./;
+const PROGRAMS = /\/(sqlite-worker|trailer-worker|node-main)\./;
 
 for (const name of readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })) {
   if (UNEXPORTED.test(name) || PROGRAMS.test(name) || !/\.(js|d\.ts)$/.test(name)) continue;

@@ -29,6 +29,26 @@ export function mixText(seed: number, text: string | Uint8Array): number {
   return hash;
 }
 
+/**
+ * Gives the result of `mixText` for a short ASCII text in `bytes[start, end)`, without making a string.
+ * @returns undefined for any other text.
+ */
+export function mixShortAscii(
+  seed: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): number | undefined {
+  if (end - start > SHORT_LENGTH_MAX) return undefined;
+  let hash = seed;
+  let allBits = 0;
+  for (let at = start; at < end; at += 1) {
+    allBits |= bytes[at]!;
+    hash = Math.imul(hash ^ bytes[at]!, MULTIPLIER);
+  }
+  return allBits < 0x80 ? hash : undefined;
+}
+
 export function mixNumber(seed: number, value: number): number {
   return Math.imul(seed ^ value, MULTIPLIER);
 }

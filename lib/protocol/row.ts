@@ -15,7 +15,7 @@
  */
 import type { PutOperation } from './operation.ts';
 import { type Value, type ValueDocument, valueDocumentOf } from './value.ts';
-import { mixNumber, mixText, scatter } from '../base/text-hash.ts';
+import { mixNumber, mixShortAscii, mixText, scatter } from '../base/text-hash.ts';
 
 export interface StoredRow {
   readonly value: Value;
@@ -50,9 +50,25 @@ export function digestOfRow(row: WrittenRow): number {
 
 /** The costly half of `digestOfRow`. */
 export function hashWithoutExpiry({ key, value, lsn }: WrittenRow): number {
-  const ofLsn = mixNumber(lsn, lsn / 2 ** 32);
-  const ofKey = mixNumber(mixText(ofLsn, key), key.length);
-  return mixText(ofKey, value);
+  return mixText(mixNumber(mixText(hashOfLsn(lsn), key), key.length), value);
+}
+
+/**
+ * Gives `hashWithoutExpiry` for the key in `bytes[start, end)`. Decoding the keys would take a sixth of a scan.
+ * @returns undefined unless the key is a short ASCII text.
+ */
+export function hashWithAsciiKey(
+  { value, lsn }: Pick<WrittenRow, 'value' | 'lsn'>,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): number | undefined {
+  const ofKey = mixShortAscii(hashOfLsn(lsn), bytes, start, end);
+  return ofKey === undefined ? undefined : mixText(mixNumber(ofKey, end - start), value);
+}
+
+function hashOfLsn(lsn: number): number {
+  return mixNumber(lsn, lsn / 2 ** 32);
 }
 
 /** Completes `digestOfRow` from the result of `hashWithoutExpiry`. */

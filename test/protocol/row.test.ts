@@ -1,5 +1,11 @@
 import { expect } from 'chai';
-import { digestOfRow, documentOf, rowOf } from '../../lib/protocol/row.ts';
+import {
+  digestOfRow,
+  documentOf,
+  hashWithAsciiKey,
+  hashWithoutExpiry,
+  rowOf,
+} from '../../lib/protocol/row.ts';
 
 function digestOf(key: string, value: string, lsn: number, expiresAtMs: number | null = null): number {
   return digestOfRow({ key, value, lsn, expiresAtMs });
@@ -27,6 +33,16 @@ describe('a row', () => {
     expect([digestOf('a', '1', 2), digestOf('key', 'x'.repeat(100), 2 ** 33)]).to.deep.equal([
       4_173_745_876, 975_221_446,
     ]);
+  });
+
+  it('is hashed from the bytes of its key only if that gives the same hash', () => {
+    const row = { value: 'value', lsn: 2 ** 33, expiresAtMs: null };
+    const fromBytes = (key: string): number | undefined =>
+      hashWithAsciiKey(row, Buffer.from(`<${key}>`), 1, 1 + Buffer.byteLength(key));
+    for (const key of ['k', '\0\x7f', 'k'.repeat(64)]) {
+      expect(fromBytes(key), key).to.equal(hashWithoutExpiry({ ...row, key }));
+    }
+    for (const key of ['\x80', 'küche', 'k'.repeat(65)]) expect(fromBytes(key), key).to.equal(undefined);
   });
 
   it('is given in JSON with its deadline as a time, and without one where it never expires', () => {

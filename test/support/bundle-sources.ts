@@ -19,7 +19,10 @@ const HEAD = "'use strict'; const __fileUrl = require('node:url').pathToFileURL(
 export function bundleSources(checkout: string, target: string): void {
   const outdir = join(target, 'lib/cli');
   // The program looks for its threads, and for Lua's shims, beside its own file.
-  const entries = ['lib/cli/main.ts', ...globSync('lib/**/{sqlite,script}-worker.ts', { cwd: checkout })];
+  const entries = [
+    'lib/cli/main.ts',
+    ...globSync('lib/**/{sqlite,trailer,script}-worker.ts', { cwd: checkout }),
+  ];
   buildSync({
     absWorkingDir: checkout,
     entryPoints: entries,

@@ -1,5 +1,5 @@
 /**
- * `shiplog` for a run of many tests: a checkout whose `lib/` is bundled into three files, with what V8 has
+ * `shiplog` for a run of many tests: a checkout whose `lib/` is bundled into four files, with what V8 has
  * compiled of them. A node starts from it in less than half of the processor time, which is most of what
  * tests with real nodes take.
  */

@@ -1,7 +1,7 @@
 /**
  * Leads a worker thread through the steps of snapshot-export.ts:
  *
- *   copy the pages ──▶ offer a draft, and scan it ──▶ append the trailer
+ *   copy the pages ──▶ offer a draft, scan, hash  ──▶ append the trailer
  *        │ small, or largely empty   │ not accepted         ▲
  *        └───────────────────────────┴──▶ vacuum and check ─┘
  */

@@ -29,16 +29,41 @@ export function pageBytesIn(sizeBytes: number): number {
 
 /** Returns the SHA-256 of the resulting file in hex, from the same pass. */
 export function appendTrailer(path: string): string {
-  const hash = createHash('sha256');
-  const piece = Buffer.allocUnsafe(PIECE_BYTES);
-  const descriptor = openSync(path, 'r+');
-  try {
-    for (let count; (count = readSync(descriptor, piece)) > 0;) hash.update(piece.subarray(0, count));
-    const trailer = Buffer.from(hash.copy().digest('hex'));
-    for (let at = 0; at < TRAILER_BYTES;) at += writeSync(descriptor, trailer, at);
-    return hash.update(trailer).digest('hex');
-  } finally {
-    closeSync(descriptor);
+  using writer = new TrailerWriter(path);
+  return writer.append();
+}
+
+/** Hashes a file from its start, in as many steps as the caller likes, and then appends the trailer. */
+export class TrailerWriter {
+  readonly #descriptor: number;
+  readonly #hash = createHash('sha256');
+  readonly #piece = Buffer.allocUnsafe(PIECE_BYTES);
+  #hashedBytes = 0;
+
+  constructor(path: string) {
+    this.#descriptor = openSync(path, 'r+');
+  }
+
+  hashUpTo(endByte: number): void {
+    while (this.#hashedBytes < endByte) {
+      const length = Math.min(PIECE_BYTES, endByte - this.#hashedBytes);
+      const count = readSync(this.#descriptor, this.#piece, { length });
+      if (count === 0) return;
+      this.#hash.update(this.#piece.subarray(0, count));
+      this.#hashedBytes += count;
+    }
+  }
+
+  /** Returns the SHA-256 of the resulting file in hex. */
+  append(): string {
+    this.hashUpTo(Infinity);
+    const trailer = Buffer.from(this.#hash.copy().digest('hex'));
+    for (let at = 0; at < TRAILER_BYTES;) at += writeSync(this.#descriptor, trailer, at);
+    return this.#hash.update(trailer).digest('hex');
+  }
+
+  [Symbol.dispose](): void {
+    closeSync(this.#descriptor);
   }
 }
 

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -74,7 +75,12 @@ describe('the snapshot of a large table', function () {
     const store = await SqliteStore.open({ path });
     try {
       const { sha256, isScanned } = await store.exportSnapshot(copy, (draft) => drafts.push(draft));
-      await sha256;
+      const announced = await sha256;
+      const file = readFileSync(copy);
+      expect(announced).to.equal(hash('sha256', file));
+      expect(file.subarray(-TRAILER_BYTES).toString()).to.equal(
+        hash('sha256', file.subarray(0, -TRAILER_BYTES)),
+      );
       return isScanned;
     } finally {
       await store.close();

@@ -2,7 +2,8 @@
 import type { Database } from 'better-sqlite3';
 import { LIMITS } from '../../../base/limits.ts';
 import { PAGE_MARK, isPageKeyAt } from '../../../protocol/pages.ts';
-import { checkRow, hashedValueOf, marksBinary } from '../row-checksum.ts';
+import { digestWithExpiry, hashWithAsciiKey } from '../../../protocol/row.ts';
+import { checkRow, checksumOf, hashedValueOf, marksBinary } from '../row-checksum.ts';
 import { BUCKET_BITS, BUCKET_INDEX_NAME, DEADLINE_INDEX_NAME } from '../table-migration.ts';
 import { EntryChecksum } from './entry-checksum.ts';
 import { FIELD_TYPE, type RecordReader } from './record-reader.ts';
@@ -188,11 +189,16 @@ function rowRuleOf(database: Database, table: string): (row: RecordReader, rowId
 /** @throws DamagedRowError */
 function checkStoredRow(row: RecordReader): void {
   const { bytes, offsets, integers } = row;
-  const key = bytes.toString('utf8', offsets[KV.key], offsets[KV.value]);
+  const keyStart = offsets[KV.key]!;
+  const keyEnd = offsets[KV.value]!;
   const checksum = integers[KV.checksum]!;
-  const value = hashedValueOf(bytes.subarray(offsets[KV.value], offsets[KV.lsn]), marksBinary(checksum));
+  const isBinary = marksBinary(checksum);
+  const value = hashedValueOf(bytes.subarray(keyEnd, offsets[KV.lsn]), isBinary);
+  const lsn = integers[KV.lsn]!;
   const expiresAtMs = expires(row) ? integers[KV.expiresAtMs]! : null;
-  checkRow({ key, value, lsn: integers[KV.lsn]!, expiresAtMs }, checksum);
+  const hash = hashWithAsciiKey({ value, lsn }, bytes, keyStart, keyEnd);
+  if (hash !== undefined && checksumOf(digestWithExpiry(hash, expiresAtMs), isBinary) === checksum) return;
+  checkRow({ key: bytes.toString('utf8', keyStart, keyEnd), value, lsn, expiresAtMs }, checksum);
 }
 
 function quoted(name: string): string {
