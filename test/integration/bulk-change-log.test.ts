@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { problem } from '../redis/faulty-link.ts';
 import { GatewayRig } from '../redis/gateway-rig.ts';
-import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
 import { LAUNCHER } from '../support/program.ts';
 
 type Entry = Readonly<Record<string, string | number>>;
@@ -113,6 +113,39 @@ describe('the log of bulk changes', () => {
 
     await runUndoOf(flush);
     expect(await rig.wire.call('dbsize')).to.equal(':4500');
+  });
+
+  describe('with the note of a broken flush still on its way', () => {
+    /** The note travels with a batch that deletes nothing. */
+    const NOTE = /^POST \/batch(?![^]*"del")[^]*"check"/;
+
+    async function breakFlush(rig: GatewayRig): Promise<void> {
+      rig.link.answers = (request) => (request.includes('rows=') ? problem(400, 'bad-request') : undefined);
+      rig.link.holds = NOTE;
+      expect(await rig.wire.call('flushdb')).to.include('the deletion broke off');
+      await rig.link.untilHolding();
+      rig.wire.socket.destroy();
+    }
+
+    it('gets it from a gateway that is stopping', async () => {
+      await using rig = await gatewayWith(4_500);
+      await breakFlush(rig);
+      const closing = rig.local.gateway.close();
+      expect(await Promise.race([closing, pause(200).then(() => 'waits')])).to.equal('waits');
+      await rig.link.deliver();
+      await closing;
+      await entry('a flush broke off', rig.prefix);
+    });
+
+    it('is no longer asked to take it once the gateway has stopped', async () => {
+      await using rig = await gatewayWith(4_500);
+      await breakFlush(rig);
+      await rig.clock.stepUntil(rig.local.gateway.close());
+      const count = rig.countRequests(NOTE);
+      rig.link.cut();
+      await pause(500);
+      expect(rig.countRequests(NOTE)).to.equal(count);
+    });
   });
 
   it("names the client of a replica, and quotes a range delete's prefix", async () => {

@@ -235,6 +235,9 @@ export class Gateway {
     const endMs = clock.monotonicMs() + timeoutMs;
     await this.#dependencies.waitingRoom.close(timeoutMs);
     await this.#dependencies.followedCalls.close(endMs - clock.monotonicMs());
+    const deadline = clock.setTimer(endMs - clock.monotonicMs(), () => this.#closed.abort());
+    await cluster.lateNotes;
+    deadline.cancel();
     this.#closed.abort();
     const threads = [scriptThread, longScriptThread, wholeReads.thread];
     await Promise.all([cluster.nearCache?.close(), ...threads.map((thread) => thread.stop())]);

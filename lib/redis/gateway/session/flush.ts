@@ -2,7 +2,7 @@
  * FLUSHDB and FLUSHALL delete their keys page by page. A range delete can't be cancelled, so after a timeout it
  * could remove the client's later writes.
  */
-import { type CallOptions, isShiplogError } from '../../../client/index.ts';
+import { isShiplogError } from '../../../client/index.ts';
 import type { GatewayClient, ListedKeys } from '../../client/gateway-client.ts';
 import type { FlushNote } from '../../protocol/flush-note.ts';
 import { brokenOff, isUnknownOutcome } from '../caller.ts';
@@ -18,8 +18,6 @@ interface DeleteBatch {
 /** Nodes accept a batch of this size, even with the longest keys. */
 const PAGE_KEYS = 4_000;
 const CLIENT_NAME_BYTES_MAX = 128;
-/** The note of a flush that broke off outlasts a failover. */
-const LATE_NOTE_OPTIONS: CallOptions = { timeout: '30s' };
 
 export async function flushDatabase(session: Session): Promise<void> {
   const { context, caller, database } = session;
@@ -74,11 +72,10 @@ async function flush(
   }
 }
 
-/** The client has its error by now. The note follows the last batch, so that the logged undo covers that too. */
+/** The client has its error by now. */
 async function noteBreak({ context: { cluster, warn } }: Session, note: FlushNote): Promise<void> {
   try {
-    await cluster.resolveInDoubt({ prefix: note.prefix }, LATE_NOTE_OPTIONS);
-    await cluster.deleteFlushed([], note, LATE_NOTE_OPTIONS);
+    await cluster.sendLateNote(note);
   } catch {
     warn(`a ${note.command} of ${note.redisClient} broke off, and the primary's log may lack its end`);
   }
