@@ -5,7 +5,7 @@ import { sleep } from '../../lib/env/time/clock.ts';
 import type { TableExport } from '../../lib/services/read-api.ts';
 import type { Store } from '../../lib/storage/table/store.ts';
 import { rejectionOf } from '../env/rejection.ts';
-import { MemoryCluster } from '../support/memory-cluster.ts';
+import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { executeSingle } from '../support/execute.ts';
 import { asText } from '../support/as-text.ts';
 
@@ -79,7 +79,7 @@ describe('an export', () => {
     await cluster.stopAll();
   });
 
-  it('waits for a store that is far behind, as under many writes', async () => {
+  async function withSlowStore(transactionMs: number): Promise<{ cluster: MemoryCluster; machine: Machine }> {
     const cluster = new MemoryCluster();
     const machine = cluster.machine('primary');
     machine.stores.wrap = (store) =>
@@ -89,10 +89,35 @@ describe('an export', () => {
           if (typeof value !== 'function') return value;
           if (name !== 'apply') return value.bind(target) as unknown;
           return (batches: Parameters<Store['apply']>[0]): Promise<void> =>
-            sleep(cluster.clock, 20_000).then(() => target.apply(batches));
+            sleep(cluster.clock, transactionMs).then(() => target.apply(batches));
         },
       });
     await machine.start();
+    return { cluster, machine };
+  }
+
+  it('waits for over a minute while the store makes progress', async () => {
+    const { cluster, machine } = await withSlowStore(50_000);
+    await cluster.clock.until(machine.put('first', 'v'));
+    await cluster.clock.advance(5_000);
+    await cluster.clock.until(machine.put('second', 'v'));
+    const beganMs = cluster.clock.monotonicMs();
+    const table = await cluster.clock.until(machine.node.reads.exportTable());
+    expect(cluster.clock.monotonicMs() - beganMs).to.be.above(60_000);
+    expect(table.rowCount).to.equal(2);
+    await cluster.clock.until(table.close());
+  });
+
+  it('gives up on a store that makes no progress for a minute', async () => {
+    const { cluster, machine } = await withSlowStore(70_000);
+    await cluster.clock.until(machine.put('k', 'v'));
+    expect(await cluster.clock.until(rejectionOf(machine.node.reads.exportTable()))).to.include({
+      code: 'position-not-reached',
+    });
+  });
+
+  it('waits for a store that is far behind, as under many writes', async () => {
+    const { cluster, machine } = await withSlowStore(20_000);
     await cluster.clock.until(machine.put('k', 'v'));
     const table = await cluster.clock.until(machine.node.reads.exportTable());
     expect(await cluster.clock.until(rowsOf(table))).to.deep.equal(new Map([['k', 'v']]));
