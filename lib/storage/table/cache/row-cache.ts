@@ -4,6 +4,7 @@
  *
  * - While there is room, every row that is read, written or scanned gets in. So a table that fits is cached whole.
  * - In a full cache, a row gets in only at its second miss within a short time. So a scan evicts nothing.
+ * - But rows that got in without a read are only a guess. As many others may replace them at their first miss.
  * - Eviction takes the oldest rows, and gives a second chance to those that have been read (CLOCK).
  * - A missing key is cached too, but counts as garbage, so that such keys can't make the cache grow.
  * - Each change cleans a little (see cache-segments.ts), so nothing pauses for long.
@@ -45,6 +46,8 @@ export class RowCache implements CachedRows {
   /** The hashes of keys that the full cache has turned away. */
   readonly #misses: Int32Array;
   #scratch = new Uint32Array(0);
+  /** The size of the rows that got in without a read, less that of those admitted in their place. */
+  #guessedWords = 0;
   #readCount = 0;
   #lossCount = 0;
 
@@ -136,9 +139,12 @@ export class RowCache implements CachedRows {
 
   /** Offers a key after a miss. Without `row`, the key is cached as missing. */
   keep(source: Buffer, start: number, end: number, hash: number, row: StoredRow = ABSENT): void {
-    if (!this.hasRoom && !this.#missesAgain(hash)) return;
+    const { hasRoom } = this;
+    const replacesGuess = !hasRoom && this.#guessedWords > 0 && row !== ABSENT;
+    if (!hasRoom && !replacesGuess && !this.#missesAgain(hash)) return;
     const valueBytes = Buffer.byteLength(row.value);
     const size = entrySize(end - start, valueBytes);
+    if (replacesGuess) this.#guessedWords -= size;
     const entry = this.#add(hash, size);
     if (entry === undefined) return;
     entry.setSizes(hash, end - start, valueBytes, typeof row.value !== 'string');
@@ -163,6 +169,9 @@ export class RowCache implements CachedRows {
       const isAdmitted = isPut && (old !== undefined || this.hasRoom);
       if (isPut && !isAdmitted) this.#lossCount += 1;
       entry = isAdmitted ? this.#add(hash, size) : undefined;
+      if (entry !== undefined && old === undefined) {
+        this.#guessedWords = Math.min(this.#guessedWords + size, this.#segments.usedWords);
+      }
     }
     if (entry !== undefined) {
       entry.setSizes(hash, valueStart - keyStart, end - valueStart, operation.isBinary);
@@ -176,6 +185,7 @@ export class RowCache implements CachedRows {
   clear(): void {
     this.#index = new CacheIndex(this.#bytesMax);
     this.#segments = new CacheSegments(this.#bytesMax);
+    this.#guessedWords = 0;
     this.#lossCount += 1;
   }
 

@@ -66,6 +66,19 @@ class TextCache {
 }
 
 describe('RowCache', () => {
+  it('lets first misses replace the rows that got in without a read, and only so many', () => {
+    const cache = new TextCache(100_000);
+    const value = row('v'.repeat(100));
+    let writtenCount = 0;
+    for (; cache.cache.hasRoom; writtenCount += 1) cache.update(`w${1000 + writtenCount}`, value);
+    let admittedCount = 0;
+    for (let index = 0; index < 3 * writtenCount; index += 1) {
+      cache.offer(`r${10_000 + index}`, value);
+      if (cache.get(`r${10_000 + index}`) !== undefined) admittedCount += 1;
+    }
+    expect(admittedCount).to.be.within(0.9 * writtenCount, 1.1 * writtenCount);
+  });
+
   it('knows that there is no row, until one is written', () => {
     const cache = new TextCache(10_000);
     cache.keep('a');
