@@ -2,7 +2,7 @@
  * FLUSHDB and FLUSHALL delete their keys page by page. A range delete can't be cancelled, so after a timeout it
  * could remove the client's later writes.
  */
-import { isShiplogError } from '../../../client/index.ts';
+import { type CallOptions, isShiplogError } from '../../../client/index.ts';
 import type { GatewayClient, ListedKeys } from '../../client/gateway-client.ts';
 import type { FlushNote } from '../../protocol/flush-note.ts';
 import { brokenOff, isUnknownOutcome } from '../caller.ts';
