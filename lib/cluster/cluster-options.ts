@@ -39,6 +39,8 @@ export interface ClusterOptions {
   readonly restartGraceMs?: number | undefined;
   /** If false, this node neither sends nor accepts a group that the primary is still syncing. */
   readonly streamEarly?: boolean | undefined;
+  /** Declares the role of this replica. If undefined, the node keeps the one that it has stored. */
+  readonly readReplica?: boolean | undefined;
   /** If true, this node never becomes the primary by an automatic failover. Embedded replicas set it. */
   readonly neverTakesOver?: boolean | undefined;
 }

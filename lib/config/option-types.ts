@@ -11,6 +11,7 @@ import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../arbiter/ar
 import { formatArchiveUrl, parseArchiveUrl } from '../archive/stores/archive-location.ts';
 import { mayBeSecret } from '../base/secret-path.ts';
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../protocol/ack-level.ts';
+import { type ReadDefault, parseReadLevel } from '../protocol/read-level.ts';
 import { DURATION_UNITS } from '../base/duration.ts';
 import { GIB, KIB, MIB } from '../base/limits.ts';
 import { parseNodeUrl } from '../protocol/node-url.ts';
@@ -140,6 +141,13 @@ export const archiveKeyPath: OptionType<string> = (raw) =>
 export function ackLevel(): OptionType<AckLevel> {
   return optionType(ACK_LEVEL_EXPECTED, (raw) =>
     typeof raw === 'string' || typeof raw === 'number' ? (parseAckLevel(String(raw)) ?? REFUSED) : REFUSED,
+  );
+}
+
+/** Accepts `current`, `any`, or a bound such as `2s`. */
+export function readDefault(): OptionType<ReadDefault> {
+  return optionType('current, any, or a duration like "2s"', (raw) =>
+    typeof raw === 'string' && raw !== 'step' && parseReadLevel(raw) !== undefined ? raw : REFUSED,
   );
 }
 

@@ -23,6 +23,7 @@ import {
   listOf,
   nodeUrl,
   oneOf,
+  readDefault,
   path,
   restoreOrder,
   size,
@@ -67,6 +68,13 @@ export const OPTIONS = {
     type: nodeUrl(),
     group: 'node',
     description: 'start as a replica of the node at this URL; a node that has data keeps its role',
+  }),
+  readReplica: optional({
+    type: flag(),
+    group: 'node',
+    description:
+      'make this replica a read replica, which delays no write and never takes over (true), or a member ' +
+      '(false); by default, a node that first follows a replica becomes a read replica, and keeps its role',
   }),
   peers: option({
     type: listOf(nodeUrl()),
@@ -165,13 +173,13 @@ export const OPTIONS = {
     description: "lowest ack level of any write; a request's lower level is raised to this one",
   }),
   readDefault: option({
-    type: oneOf('current', 'any'),
+    type: readDefault(),
     fallback: 'current',
     group: 'node',
     live: true,
     description:
-      'what a read returns if the request sets no read level: current data or an error (current), or ' +
-      'whatever this node has, which may be old (any)',
+      'what a read returns if the request sets no read level: current data or an error (current), ' +
+      'data of at most this age (a duration, such as 2s), or whatever this node has (any)',
   }),
   evict: option({
     type: evictionBounds(),

@@ -88,6 +88,7 @@ export async function startServedNode({
     failoverPriority: config.failoverPriority,
     restartGraceMs: config.restartGraceMs,
     streamEarly: config.streamEarly,
+    readReplica: config.readReplica,
     neverTakesOver,
     replicaWrites: config.replicaWrites,
     segmentBytes: config.segmentBytes,

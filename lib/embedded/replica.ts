@@ -72,15 +72,15 @@ export class Replica extends Client implements AsyncDisposable {
   ): Promise<ReadValue<Converted> | undefined> {
     const { node } = this.#own;
     options?.signal?.throwIfAborted();
-    const mustBeCurrent = node.current.isDefault;
-    if (mustBeCurrent && node.step.mayBeStale) return overHttp();
+    const level = node.current.defaultLevel;
+    if (!node.current.mayAnswer(level)) return overHttp();
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);
     const { position: min = shown } = this;
     if (!isShown(node, min === shown ? visible : parsePosition(min)!)) return overHttp();
     const row = node.reads.read(key);
     const waiting = node.step.untilEverywhere(row?.position.lsn, key);
-    if (waiting !== undefined && (await waiting) !== undefined && mustBeCurrent) return overHttp();
+    if (waiting !== undefined && (await waiting) !== undefined && level === 'current') return overHttp();
     this.session.note(shown);
     if (row === undefined) return undefined;
     const found = { value: convert(row.value, key), position: formatPosition(row.position) };

@@ -2,7 +2,7 @@
 import type { Environment } from '../env/environment.ts';
 import { KeyReservations } from '../write/reservations/key-reservations.ts';
 import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
-import { CurrentReads, type CurrentReadsHost } from './current-reads.ts';
+import { CurrentReads, type CurrentReadsHost } from './freshness/current-reads.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import type { StoredFormOf } from './import/import-api.ts';

@@ -1,4 +1,7 @@
 /** The reads that a client can request, and their results. */
+import type { ShiplogError } from '../base/errors.ts';
+import type { ReadLevel } from '../protocol/read-level.ts';
+import type { Confirmation } from './freshness/data-age.ts';
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
@@ -93,17 +96,25 @@ export interface ReadIndex {
   readonly isSure: boolean;
 }
 
-/** Serves reads at the level `current` on a node that is not in step. */
+/** Decides whether a node's data is fresh enough for a read, and makes it so on a node that is not in step. */
 export interface CurrentReadsApi {
-  /** True if this is the level of a read that names none. */
-  readonly isDefault: boolean;
+  /** The level of a read that names none. */
+  readonly defaultLevel: ReadLevel;
+  /** The last time that this node knew its data to be current. It is kept up only while bounds are asked for. */
+  readonly confirmation: Confirmation | undefined;
+
+  /** Returns whether a read may be answered now. After a bound, the node tries to stay within it for a while. */
+  mayAnswer(level: ReadLevel): boolean;
+
+  /** Returns the `not-in-step` error of a node that could not catch up. */
+  refusal(): ShiplogError;
 
   /**
-   * Resolves once reads on this node show every write that was acknowledged before the call.
+   * Resolves once this node's data is fresh enough for a read that begins now, unless the level is `step`.
    * @returns the primary's answer, or undefined if this node needed none.
    * @throws ShiplogError `not-in-step` after `waitMs`, or `not-ready`.
    */
-  untilCurrent(waitMs: number, signal: AbortSignal): Promise<ReadIndex | undefined>;
+  untilCurrent(level: ReadLevel, waitMs: number, signal: AbortSignal): Promise<ReadIndex | undefined>;
 
   /**
    * Resolves once all nodes in step have the last write that a read has shown, so that no later read misses it.

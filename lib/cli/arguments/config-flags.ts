@@ -40,6 +40,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   ackMinimum: 'level',
   arbiter: 'url',
   streamEarly: 'true|false',
+  readReplica: 'true|false',
   arbiterCredentialsFile: 'file',
   arbiterCaFile: 'file',
   arbiterCertFile: 'file',

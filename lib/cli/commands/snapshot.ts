@@ -135,7 +135,7 @@ async function currentStatus(context: CommandContext, url: string, flags: LagFla
   const client = clientOf(context, url);
   const status = await client.status();
   reportLag(context, status, flags);
-  if (status.readDefault !== 'current' || flags.allowStale === true) return status;
+  if ((status.readDefault ?? 'any') === 'any' || flags.allowStale === true) return status;
   await catchUp(connectionOf(context, url), 'current');
   const current = await client.status();
   if (current.mayBeDeposed !== true) return current;

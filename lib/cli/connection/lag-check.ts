@@ -87,7 +87,7 @@ export function reportLag({ terminal }: CommandContext, status: StatusDocument, 
   if (reason === undefined) return;
   const message = `${status.name} may be behind: ${reason}; see \`shiplog status\`, or ask another node`;
   if (flags.failIfBehind === true) throw new ShiplogError('not-in-step', message);
-  const refusesStale = status.role === 'replica' && status.readDefault === 'current';
+  const refusesStale = status.role === 'replica' && status.readDefault !== 'any';
   if (!refusesStale || flags.allowStale === true) terminal.warn(message);
 }
 

@@ -22,6 +22,7 @@
 import * as v from 'valibot';
 import { assert } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';
+import { type Instant, msSince } from '../../env/time/instant.ts';
 import { SharedTimer, type TimedWaiter } from '../../env/time/shared-timer.ts';
 
 /** The duration of a lease, and therefore the longest time that writes wait for a dead or frozen replica. */
@@ -64,17 +65,8 @@ export interface StepGrant {
   readonly leaseMs?: number | undefined;
 }
 
-/**
- * The time at which a lease starts, on both the monotonic clock and the wall clock. The wall clock is needed
- * because the monotonic clock stops while a machine is suspended.
- *
- * The lease ends as soon as `leaseMs` has passed on either clock. So setting the wall clock back can't
- * extend a lease. Setting it forward can end a lease early, which is harmless: the next renewal starts a new
- * one.
- */
-interface LeaseStart {
-  readonly monotonicMs: number;
-  readonly wallMs: number;
+/** A wall clock that is set forward can end a lease early, which is harmless: the next renewal starts a new one. */
+interface LeaseStart extends Instant {
   readonly leaseMs: number;
 }
 
@@ -83,11 +75,7 @@ function startNow(clock: Clock, leaseMs = LEASE_MS): LeaseStart {
 }
 
 function isRunning(start: LeaseStart | undefined, clock: Clock): boolean {
-  return start !== undefined && ageMs(start, clock) < start.leaseMs;
-}
-
-function ageMs(start: LeaseStart, clock: Clock): number {
-  return Math.max(clock.monotonicMs() - start.monotonicMs, clock.wallMs() - start.wallMs);
+  return start !== undefined && msSince(start, clock) < start.leaseMs;
 }
 
 interface GrantedLease extends TimedWaiter {
@@ -154,7 +142,7 @@ export class GrantedLeases {
   /** True if this replica, should it take over, would wait until a lease of `leaseMs` from now has ended. */
   isOutwaitedBy(nodeId: string, leaseMs: number): boolean {
     const received = this.#leases.get(nodeId)?.received;
-    return received !== undefined && ageMs(received, this.#clock) + leaseMs <= 2 * received.leaseMs;
+    return received !== undefined && msSince(received, this.#clock) + leaseMs <= 2 * received.leaseMs;
   }
 
   /** Call this before sending the grant, because the replica may use the lease as soon as it arrives. */

@@ -23,6 +23,7 @@ import type { CallContext, DataCall, DataRequest } from './data-request.ts';
 import {
   isFresh,
   isReplicated,
+  levelOf,
   mayReadNow,
   replicatedPosition,
   untilEverywhere,
@@ -85,7 +86,8 @@ function whenEverywhere(
   const { parameters } = request.head;
   // Checking a lease reads two clocks. One check after the lookup does for the wait, and for the warning too.
   const isInStep = node.step.doubt === undefined;
-  if (!isInStep && request.readIndex === undefined && !mayReadNow(node, parameters)) {
+  const needsCheck = !isInStep || typeof levelOf(node, parameters) === 'number';
+  if (needsCheck && request.readIndex === undefined && !mayReadNow(node, parameters)) {
     return readAfter(untilShown(request, node, parameters), request, calls, hasTurn);
   }
   const filling = row === undefined && untilFillsShown(request, node, () => [textOf(request.key)]);

@@ -1,5 +1,6 @@
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
+import type { ReadLevel } from '../../protocol/read-level.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { Client } from '../access/client.ts';
@@ -23,11 +24,12 @@ export function isFresh(node: ReadingNode, { min, level }: Freshness): boolean {
 
 /** Returns whether a read may go ahead without `untilShown`. */
 export function mayReadNow(node: ReadingNode, freshness: Freshness): boolean {
-  return isFresh(node, freshness) && !(mustBeCurrent(node, freshness) && node.step.mayBeStale);
+  const { min } = freshness;
+  return (min === undefined || isShown(node, min)) && node.current.mayAnswer(levelOf(node, freshness));
 }
 
-function mustBeCurrent(node: ReadingNode, { level }: Freshness): boolean {
-  return level === undefined ? node.current.isDefault : level === 'current';
+export function levelOf(node: ReadingNode, { level }: Freshness): ReadLevel {
+  return level ?? node.current.defaultLevel;
 }
 
 /**
@@ -46,8 +48,10 @@ export async function untilShown(
   if (!isReady) await waitUntilFresh(request, node, freshness);
   if (!request.isRead) return;
   // The read follows now. Its response must warn even if the node catches up before sending it.
-  if (request.readIndex === undefined) noteDoubt(request, node.step);
-  else settleDoubt(request, request.readIndex.isSure ? undefined : 'behind');
+  // A bounded read may show a write that a failover will discard, so it keeps the warning in any case.
+  const readIndex = levelOf(node, freshness) === 'current' ? request.readIndex : undefined;
+  if (readIndex === undefined) noteDoubt(request, node.step);
+  else settleDoubt(request, readIndex.isSure ? undefined : 'behind');
 }
 
 /** Works like `untilShown`, for a read of the keys under a prefix. It also waits for their fills. */
@@ -73,7 +77,7 @@ export async function untilBackupShown(
   parameters: Freshness,
 ): Promise<void> {
   await untilPrefixShown(request, node, prefix, parameters);
-  if (mustBeCurrent(node, parameters) && node.step.mayBeDeposed) {
+  if (levelOf(node, parameters) !== 'any' && node.step.mayBeDeposed) {
     await untilPrefixShown(request, node, prefix, { ...parameters, level: 'step' });
   }
 }
@@ -98,13 +102,13 @@ async function waitUntilFresh(
   freshness: Freshness,
 ): Promise<void> {
   const { head, requester, grant } = request;
-  const { min, waitMs, level } = freshness;
+  const { min, waitMs } = freshness;
+  const level = levelOf(node, freshness);
   await whileConnected(requester, async (signal) => {
     if (min !== undefined) await node.reads.waitFor(min, waitMs, signal);
     if (level === 'step') await node.step.untilSure(waitMs, signal);
-    if (request.isRead && mustBeCurrent(node, freshness)) {
-      request.readIndex = await node.current.untilCurrent(waitMs, signal);
-    }
+    else if (request.isRead && level !== 'any')
+      request.readIndex = await node.current.untilCurrent(level, waitMs, signal);
   });
   const current = head.checkAccess(requester.access());
   if (!current.includes(grant)) throw current.refusal('it lost other keys while the request waited');
@@ -135,7 +139,7 @@ export function untilEverywhere(
 ): Promise<void> | undefined {
   const { parameters } = request.head;
   const waiting = node.step.untilEverywhere(lsn, key);
-  if (mustBeCurrent(node, parameters)) {
+  if (levelOf(node, parameters) === 'current') {
     const isSettled = isInStep && (lsn ?? Number.POSITIVE_INFINITY) <= node.step.minAppliedLsn;
     const doubt = isSettled ? undefined : node.step.doubt;
     const needsPrimary = doubt !== undefined && node.step.mayBeStale;

@@ -6,7 +6,12 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { FILL_HEADER, SEES_FILLS_HEADER } from '../../protocol/eviction-bound.ts';
 import { type Position, parsePosition } from '../../protocol/position.ts';
-import { READ_HEADER, type ReadLevel } from '../../protocol/read-level.ts';
+import {
+  READ_HEADER,
+  READ_LEVEL_EXPECTED,
+  type ReadLevel,
+  parseReadLevel,
+} from '../../protocol/read-level.ts';
 import type { WriteDurability } from '../../services/write-api.ts';
 import type { Query } from './query.ts';
 
@@ -109,8 +114,10 @@ export function positionOf(name: string, text: string): Position {
 }
 
 function readLevelOf(text: string | string[] | undefined): ReadLevel | undefined {
-  if (text === undefined || text === 'any' || text === 'current' || text === 'step') return text;
-  throw unexpectedText('read', String(text), 'any, current or step');
+  if (text === undefined) return undefined;
+  const level = parseReadLevel(String(text));
+  if (level === undefined) throw unexpectedText('read', String(text), READ_LEVEL_EXPECTED);
+  return level;
 }
 
 function levelOf(text: string): NonNullable<WriteDurability['ack']> {

@@ -3,6 +3,7 @@ import type { ServerResponse } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
+import { WatchCurrency } from '../../services/freshness/watch-currency.ts';
 import type { Watch } from '../../services/watch/watch-api.ts';
 import type { WatchEvent } from '../../services/watch/watcher.ts';
 import { watchedKeys } from '../access/prefix-rules.ts';
@@ -40,11 +41,10 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   ctx.set(DATA_HEADERS);
   const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
   const request = stampedRequestOf(ctx, node);
-  // Only the initial rows can be stale. Changes come in order from any node, and an EventSource that is refused
-  // when it reconnects closes for good.
-  const level = asked.freshness.level ?? (asked.start === 'initial' ? undefined : 'any');
-  await untilPrefixShown(request, node, '', { ...asked.freshness, level });
-  request.isVerified ||= level === 'step';
+  const currency = new WatchCurrency(node.current, options.clock, asked.freshness);
+  const opening = asked.start === 'initial' ? asked.freshness : { ...asked.freshness, ...currency.opening };
+  await untilPrefixShown(request, node, '', opening);
+  request.isVerified ||= opening.level === 'step';
   const watch = await node.watches.open(asked, streams.open(res));
   const format = watchFormatOf(req.headers.accept);
   const hasArbiter = node.report.status().failover !== null;
@@ -53,7 +53,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   ctx.respond = false;
   res.writeHead(200, { 'Content-Type': format.contentType, ...UNBUFFERED });
   if (ctx.method !== 'HEAD') {
-    const answer = new WatchAnswer(res, { ...options, asked, format, heartbeatMs });
+    const answer = new WatchAnswer(res, { ...options, asked, format, heartbeatMs, currency });
     await answer.send(watch);
     // For an EventSource, the end of a stream is only the cue to reconnect.
     if (answer.hasFailed && format.contentType === NDJSON_TYPE) return breakOff(res, options.clock);
@@ -65,6 +65,7 @@ interface WatchAnswerOptions extends RouteOptions {
   readonly asked: WatchParameters;
   readonly format: WatchFormat;
   readonly heartbeatMs: number;
+  readonly currency: WatchCurrency;
 }
 
 class WatchAnswer {
@@ -84,11 +85,12 @@ class WatchAnswer {
   }
 
   async send(watch: Watch): Promise<void> {
-    const { format, logger, heartbeatMs } = this.#options;
+    const { format, logger, heartbeatMs, currency } = this.#options;
     try {
       // `then` keeps the events out of a variable, which would hold their batches while a slow client reads.
       while (!this.#isOver) {
-        await watch.next(Math.min(heartbeatMs, this.#quietLeftMs)).then((events) => this.#write(events));
+        const timeoutMs = Math.min(heartbeatMs, this.#quietLeftMs, currency.check());
+        await watch.next(timeoutMs).then((events) => this.#write(events));
       }
     } catch (error) {
       if (this.#res.destroyed) return;
@@ -128,11 +130,12 @@ class WatchAnswer {
    * event that carries a log position, because the client starts its next poll from that position.
    */
   #textOf(events: readonly WatchEvent[]): string {
-    const { asked, format, node, clock } = this.#options;
+    const { asked, format, node, clock, currency } = this.#options;
     const hasChanges = events[0]!.key !== undefined;
     const isQuiet = !hasChanges && this.#quietLeftMs <= 0;
     if (hasChanges || this.#activeMs === undefined) this.#activeMs = clock.monotonicMs();
-    const { doubt } = node.step;
+    // A change keeps its warning even on a node that keeps up, because a failover could still discard it.
+    const doubt = !hasChanges && currency.isKeepingUp ? undefined : node.step.doubt;
     let text = '';
     for (const event of events) {
       if (event.isBinary && !asked.hasBase64) {

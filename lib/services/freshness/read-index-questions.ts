@@ -1,0 +1,96 @@
+/**
+ * Asks for read indexes. All waiting reads share one question at a time.
+ *
+ * A replica behind another one may have no route to the primary. So after a failed question it turns to its upstream,
+ * which answers under its lease, or passes the question on.
+ */
+import * as v from 'valibot';
+import { Broadcast } from '../../base/async/broadcast.ts';
+import { validated } from '../../base/schema.ts';
+import { PeerCalls } from '../../cluster/peers/peer-calls.ts';
+import type { Transport } from '../../env/network/transport.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { type Instant, instantOf } from '../../env/time/instant.ts';
+import { parsePosition } from '../../protocol/position.ts';
+import { FILLS_PATH } from '../fill-reads.ts';
+import type { ReadIndex } from '../read-api.ts';
+
+export interface QuestionsHost {
+  readonly clock: Clock;
+  readonly peerTransport: Transport;
+}
+
+export interface Answer {
+  /** Counts the questions, from 1. */
+  readonly question: number;
+  readonly askedAt: Instant;
+  readonly index: ReadIndex;
+}
+
+export const ANSWER_TIMEOUT_MS = 2_000;
+/** While no answer comes, reads check at this interval whether this node is in step again. */
+export const POLL_INTERVAL_MS = 20;
+
+const QUESTION = { keys: [], mustBeCurrent: true };
+const ANSWER = v.object({ position: v.string(), isSure: v.optional(v.boolean(), false) });
+
+export class ReadIndexQuestions {
+  readonly #clock: Clock;
+  readonly #calls: PeerCalls;
+  /** Fires at each answer, and at each poll. */
+  readonly #changes = new Broadcast();
+  #count = 0;
+  #failureCount = 0;
+  #isAsking = false;
+  #isPolling = false;
+  #answer: Answer | undefined;
+
+  constructor({ clock, peerTransport }: QuestionsHost) {
+    this.#clock = clock;
+    this.#calls = new PeerCalls({ transport: peerTransport, clock });
+  }
+
+  /** The number of questions so far. A read needs the answer to one that was asked after it arrived. */
+  get count(): number {
+    return this.#count;
+  }
+
+  get latestAnswer(): Answer | undefined {
+    return this.#answer;
+  }
+
+  /** Asks one of the nodes unless a question is open. Resolves at the next answer or poll. */
+  async askAndWait(urls: readonly string[], signal?: AbortSignal): Promise<void> {
+    if (urls.length > 0 && !this.#isAsking) void this.#ask(urls[this.#failureCount % urls.length]!);
+    this.#poll();
+    await this.#changes.next(signal);
+  }
+
+  async #ask(url: string): Promise<void> {
+    this.#isAsking = true;
+    const question = (this.#count += 1);
+    const askedAt = instantOf(this.#clock);
+    const answer = await this.#calls.ask(url, FILLS_PATH, QUESTION, ANSWER_TIMEOUT_MS).then(
+      (document) => validated(ANSWER, document),
+      // Whatever the cause, the reads ask again at the next poll, until their wait is over.
+      () => undefined,
+    );
+    this.#isAsking = false;
+    const position = parsePosition(answer?.position ?? '');
+    if (position === undefined) {
+      this.#failureCount += 1;
+      return;
+    }
+    this.#answer = { question, askedAt, index: { position, isSure: answer!.isSure } };
+    this.#changes.fire();
+  }
+
+  #poll(): void {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    this.#clock.setTimer(POLL_INTERVAL_MS, () => {
+      this.#isPolling = false;
+      this.#changes.fire();
+    });
+  }
+}
