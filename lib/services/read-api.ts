@@ -1,7 +1,6 @@
 /** The reads that a client can request, and their results. */
 import type { ShiplogError } from '../base/errors.ts';
 import type { ReadLevel } from '../protocol/read-level.ts';
-import type { Confirmation } from './freshness/data-age.ts';
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
@@ -96,12 +95,19 @@ export interface ReadIndex {
   readonly isSure: boolean;
 }
 
+/** The last time that a node knew its data to be current. */
+export interface LastConfirmation {
+  readonly sinceMs: number;
+  /** True if the node had no lease, and got a read index that was sure. */
+  readonly isAnswered: boolean;
+}
+
 /** Decides whether a node's data is fresh enough for a read, and makes it so on a node that is not in step. */
 export interface CurrentReadsApi {
   /** The level of a read that names none. */
   readonly defaultLevel: ReadLevel;
-  /** The last time that this node knew its data to be current. It is kept up only while bounds are asked for. */
-  readonly confirmation: Confirmation | undefined;
+  /** The node renews this only while bounds are asked for. */
+  readonly confirmation: LastConfirmation;
 
   /** Returns whether a read may be answered now. After a bound, the node tries to stay within it for a while. */
   mayAnswer(level: ReadLevel): boolean;

@@ -296,7 +296,7 @@ describe('a plain read', () => {
       await write(a, 10);
     });
 
-    describe('which gets a further write while the answer of the primary is on its way,', () => {
+    describe('which gets a further write while the answer of its upstream is on its way,', () => {
       let chained: Machine;
       let waiting: Promise<number | string>;
 
@@ -305,7 +305,7 @@ describe('a plain read', () => {
         await chained.start();
         await cluster.clock.advance(3_000);
         const arrival = Promise.withResolvers<void>();
-        const { peers } = a.node;
+        const { peers } = c.node;
         const servePeer = peers.servePeer.bind(peers);
         stub(peers, 'servePeer').callsFake(async (request) => {
           const answer = await servePeer(request);

@@ -41,7 +41,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
   ctx.set(DATA_HEADERS);
   const asked = watchParametersOf(ctx.state.target.search.slice(1), req.headers);
   const request = stampedRequestOf(ctx, node);
-  const currency = new WatchCurrency(node.current, options.clock, asked.freshness);
+  const currency = new WatchCurrency(node.current, asked.freshness);
   const opening = asked.start === 'initial' ? asked.freshness : { ...asked.freshness, ...currency.opening };
   await untilPrefixShown(request, node, '', opening);
   request.isVerified ||= opening.level === 'step';

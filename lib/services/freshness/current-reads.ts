@@ -15,9 +15,9 @@ import type { Position } from '../../protocol/position.ts';
 import { type ReadDefault, type ReadLevel, parseReadLevel } from '../../protocol/read-level.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { EngineSource } from '../engine-source.ts';
-import type { CurrentReadsApi, ReadIndex, Reads } from '../read-api.ts';
+import type { CurrentReadsApi, LastConfirmation, ReadIndex, Reads } from '../read-api.ts';
 import type { WriteRouter } from '../write-router.ts';
-import { type Confirmation, DataAge } from './data-age.ts';
+import { DataAge } from './data-age.ts';
 import { type Knowledge, decideRead } from './decide-read.ts';
 import {
   ANSWER_TIMEOUT_MS,
@@ -77,7 +77,7 @@ export class CurrentReads implements CurrentReadsApi {
     return this.#default.level;
   }
 
-  get confirmation(): Confirmation | undefined {
+  get confirmation(): LastConfirmation {
     return this.#age.latest;
   }
 
@@ -184,7 +184,7 @@ export class CurrentReads implements CurrentReadsApi {
     const { step, upstreamUrl } = this.#host;
     const primaryUrl = this.#routing.followedPrimaryUrl();
     if (primaryUrl === undefined) return [];
-    return step.mayBeStale ? [primaryUrl, upstreamUrl()!] : [primaryUrl];
+    return step.mayBeStale ? [upstreamUrl()!, primaryUrl] : [primaryUrl];
   }
 
   async #renew(ageMsMax: number): Promise<void> {

@@ -13,11 +13,11 @@ import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Instant, msSince } from '../../env/time/instant.ts';
 import type { Position } from '../../protocol/position.ts';
 import type { EngineSource } from '../engine-source.ts';
+import type { LastConfirmation } from '../read-api.ts';
 
-export interface Confirmation {
+interface Confirmation {
   readonly at: Instant;
   readonly position: Position;
-  /** True if a primary has answered that was sure of its role. */
   readonly isAnswered: boolean;
 }
 
@@ -53,8 +53,13 @@ export class DataAge {
     return msSince(at, this.#options.clock) * (1 + DRIFT_MAX);
   }
 
-  get latest(): Confirmation | undefined {
-    return this.#confirmed;
+  get latest(): LastConfirmation {
+    const confirmed = this.#confirmed;
+    if (confirmed === undefined) return { sinceMs: Infinity, isAnswered: false };
+    return {
+      sinceMs: this.#options.clock.monotonicMs() - confirmed.at.monotonicMs,
+      isAnswered: confirmed.isAnswered,
+    };
   }
 
   /** Call this when the node shows the position. */

@@ -1,8 +1,8 @@
 /**
  * Asks for read indexes. All waiting reads share one question at a time.
  *
- * A replica behind another one may have no route to the primary. So after a failed question it turns to its upstream,
- * which answers under its lease, or passes the question on.
+ * A replica asks its upstream, which answers under its lease or passes the question on. So one question serves a whole
+ * chain, and only its first node needs a route to the pair. After a failure, the replica turns to the next URL.
  */
 import * as v from 'valibot';
 import { Broadcast } from '../../base/async/broadcast.ts';

@@ -3,7 +3,6 @@
  * changed, while another node could tell it better.
  */
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../env/time/clock.ts';
 import type { ReadLevel } from '../../protocol/read-level.ts';
 import type { CurrentReadsApi } from '../read-api.ts';
 
@@ -19,15 +18,12 @@ interface AskedFreshness {
 
 export class WatchCurrency {
   readonly #current: CurrentReadsApi;
-  readonly #clock: Clock;
   readonly #asked: AskedFreshness;
   /** A long poll's `wait` may be shorter than a round trip or a failover, so it can only lengthen this. */
   readonly #patienceMs: number;
-  #firstCheckMs: number | undefined;
 
-  constructor(current: CurrentReadsApi, clock: Clock, asked: AskedFreshness) {
+  constructor(current: CurrentReadsApi, asked: AskedFreshness) {
     this.#current = current;
-    this.#clock = clock;
     this.#asked = asked;
     this.#patienceMs = Math.max(asked.waitMs, LIMITS.positionWaitMs);
   }
@@ -44,7 +40,8 @@ export class WatchCurrency {
 
   /** True if the primary has lately confirmed this node's data, as it does for a healthy read replica. */
   get isKeepingUp(): boolean {
-    return this.#current.confirmation?.isAnswered === true && this.#unconfirmedMs < KEPT_BOUND_MS;
+    const { isAnswered, sinceMs } = this.#current.confirmation;
+    return isAnswered && sinceMs < KEPT_BOUND_MS;
   }
 
   /**
@@ -53,14 +50,12 @@ export class WatchCurrency {
    * @throws ShiplogError `not-in-step` if it has to end now.
    */
   check(): number {
-    const nowMs = this.#clock.monotonicMs();
     const level = this.#level;
-    this.#firstCheckMs ??= nowMs;
     this.#current.mayAnswer(KEPT_BOUND_MS);
     if (level === 'any') return Infinity;
     const limitMs =
       this.#patienceMs + (typeof level === 'number' ? Math.max(level, KEPT_BOUND_MS / 2) : KEPT_BOUND_MS / 2);
-    const leftMs = limitMs - Math.min(this.#unconfirmedMs, nowMs - this.#firstCheckMs);
+    const leftMs = limitMs - this.#current.confirmation.sinceMs;
     if (leftMs > 0) return Math.max(leftMs, RECHECK_MS_MIN);
     if (this.#current.mayAnswer(level === 'step' ? 'current' : level)) return Infinity;
     throw this.#current.refusal();
@@ -68,9 +63,5 @@ export class WatchCurrency {
 
   get #level(): ReadLevel {
     return this.#asked.level ?? this.#current.defaultLevel;
-  }
-
-  get #unconfirmedMs(): number {
-    return this.#clock.monotonicMs() - (this.#current.confirmation?.at.monotonicMs ?? -Infinity);
   }
 }

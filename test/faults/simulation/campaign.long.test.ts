@@ -107,7 +107,9 @@ describe('simulated clusters', () => {
     });
     const flags = ` --failover --plan '${JSON.stringify(plan)}'`;
     expect(failures.map((failure) => describeFailure(failure, flags))).to.deep.equal([]);
-    expect(missingIn(counters, ['nearCacheHits', 'reservations', 'fills'])).to.deep.equal([]);
+    expect(
+      missingIn(counters, ['nearCacheHits', 'reservations', 'fills', 'boundedReads', 'checkedWatches']),
+    ).to.deep.equal([]);
   });
 
   for (const [profile, flags] of [

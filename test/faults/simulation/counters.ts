@@ -69,6 +69,8 @@ export const ALSO_COUNTED = [
   'recalls',
   'reservations',
   'fills',
+  'boundedReads',
+  'checkedWatches',
   'slowStarts',
 ] as const;
 

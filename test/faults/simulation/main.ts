@@ -165,6 +165,7 @@ function countedIn({ profile, plan }: Order): readonly CounterName[] {
   if ((plan.cachingGateways ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
   if ((plan.contendingGateways ?? 0) > 0) counted.push('reservations');
   if (plan.fills !== undefined) counted.push('fills');
+  if (plan.judgesAge === true) counted.push('boundedReads', 'checkedWatches');
   return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];
 }
 

@@ -146,6 +146,8 @@ export interface SimulationPlan {
   readonly primaryShare?: number;
   /** If set, two gateways fill a cache under an `async` bound. Only a world without faults never loses a fill. */
   readonly fills?: 'may-be-lost' | 'never-lost';
+  /** If true, further clients judge bounded reads and watches. Only a world with an arbiter has them. */
+  readonly judgesAge?: boolean;
   /** The share of starts in which each step takes long: see `SlowStarts`. */
   readonly slowStarts?: number;
   /** If true, the first fault is a failover that an idle primary does not notice. */

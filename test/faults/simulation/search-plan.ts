@@ -4,5 +4,12 @@ import type { ProfileName, SimulationPlan } from './plan.ts';
 export function searchPlan(profile: ProfileName): Partial<SimulationPlan> {
   const plan = { renewingClients: 1, slowStarts: 0.2 };
   if (profile !== 'failover') return plan;
-  return { ...plan, cachingGateways: 2, contendingGateways: 3, primaryShare: 0.6, fills: 'may-be-lost' };
+  return {
+    ...plan,
+    cachingGateways: 2,
+    contendingGateways: 3,
+    primaryShare: 0.6,
+    fills: 'may-be-lost',
+    judgesAge: true,
+  };
 }

@@ -9,7 +9,7 @@ import { MIB } from '../../../lib/base/limits.ts';
 import type { CallRequest } from '../../../lib/client/calls/calls.ts';
 import { textOf } from '../../../lib/protocol/operation-codec.ts';
 import { type Position, parsePosition } from '../../../lib/protocol/position.ts';
-import { ACCEPTS_STALE } from '../../../lib/protocol/read-level.ts';
+import { ACCEPTS_STALE, READ_HEADER } from '../../../lib/protocol/read-level.ts';
 import type { Clock } from '../../../lib/env/time/clock.ts';
 import { AccessGuard } from '../../../lib/http/access/access-guard.ts';
 import { POSITION_HEADER, STEP_HEADER } from '../../../lib/http/answer/data-answer.ts';
@@ -31,6 +31,12 @@ export interface StampedAnswer {
   readonly value: number;
   readonly position: Position;
   readonly stamp: string | undefined;
+}
+
+interface ReadOptions {
+  readonly acceptsStale?: boolean;
+  /** Another read level. */
+  readonly read?: string | undefined;
 }
 
 interface HttpAnswer extends Omit<StampedAnswer, 'value'> {
@@ -57,9 +63,9 @@ export class StampedCalls {
   readonly #calls: DataCalls;
   readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(node: Node, clock: Clock, { acceptsStale = false } = {}) {
+  constructor(node: Node, clock: Clock, { acceptsStale = false, read }: ReadOptions = {}) {
     this.#node = node;
-    this.#headers = acceptsStale ? ACCEPTS_STALE : {};
+    this.#headers = acceptsStale ? ACCEPTS_STALE : read === undefined ? {} : { [READ_HEADER]: read };
     this.#calls = new DataCalls({
       node,
       extension: redisCalls(RedisSupport.of(node)),

@@ -40,6 +40,7 @@ import {
 import { isUndone } from './undos.ts';
 import { isLeased } from '../cache-leases/leased-keys.ts';
 import { isFilled } from '../gateways/fillers.ts';
+import { isAging } from '../failover/freshness-clients.ts';
 import { isShared } from '../gateways/contending-gateways.ts';
 import { isRenewed } from './renewals.ts';
 
@@ -373,7 +374,9 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
 }
 
 function hasOwnCheck(key: string): boolean {
-  return [isCounter, isLock, isUndone, isRenewed, isLeased, isShared, isFilled].some((owns) => owns(key));
+  return [isCounter, isLock, isUndone, isRenewed, isLeased, isShared, isFilled, isAging].some((owns) =>
+    owns(key),
+  );
 }
 
 function recordsOf(record: MutationRecord | undefined): readonly MutationRecord[] {

@@ -9,6 +9,7 @@ import { CachingGateways } from '../cache-leases/caching-gateways.ts';
 import { Fillers } from '../gateways/fillers.ts';
 import { ContendingGateways } from '../gateways/contending-gateways.ts';
 import type { World } from '../world.ts';
+import { FreshnessClients } from './freshness-clients.ts';
 import { LockClient } from './lock-client.ts';
 import { StampedReader } from './stamped-reader.ts';
 import { UndoClient } from './undo-client.ts';
@@ -33,7 +34,7 @@ export class FailoverClients {
   }
 
   start(): void {
-    const { cachingGateways = 0, contendingGateways = 0, fills } = this.#world.plan;
+    const { cachingGateways = 0, contendingGateways = 0, fills, judgesAge } = this.#world.plan;
     const clients = [
       ...this.#readers,
       ...this.#lockClients,
@@ -41,6 +42,7 @@ export class FailoverClients {
       ...(cachingGateways > 0 ? [new CachingGateways(this.#world, cachingGateways)] : []),
       ...(contendingGateways > 0 ? [new ContendingGateways(this.#world, contendingGateways)] : []),
       ...(fills === undefined ? [] : [new Fillers(this.#world)]),
+      ...(judgesAge === true ? [new FreshnessClients(this.#world)] : []),
     ];
     this.#running = Promise.all(clients.map((client) => client.run(() => !this.#isStopping)));
   }

@@ -8,6 +8,7 @@ import { DRILL_MUTANTS } from './drill-mutants.ts';
 import { EARLY_MUTANTS } from './early-mutants.ts';
 import { CACHE_LEASE_MUTANTS } from './cache-lease-mutants.ts';
 import { FILL_MUTANTS } from './fill-mutants.ts';
+import { FRESHNESS_MUTANTS } from './freshness-mutants.ts';
 import { RESERVATION_MUTANTS } from './reservation-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
@@ -1107,7 +1108,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read relies on a position that the primary named before the read began',
     edits: [
       {
-        file: 'services/current-reads.ts',
+        file: 'services/freshness/current-reads.ts',
         from: 'answer.question > earlierQuestions',
         to: 'answer.question >= earlierQuestions',
       },
@@ -1168,6 +1169,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CACHE_LEASE_MUTANTS,
   ...RESERVATION_MUTANTS,
   ...FILL_MUTANTS,
+  ...FRESHNESS_MUTANTS,
   ...ARCHIVE_MUTANTS,
 ];
 

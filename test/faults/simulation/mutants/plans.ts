@@ -186,6 +186,18 @@ export const FILLING = {
   fills: 'never-lost',
 } as const satisfies Partial<SimulationPlan>;
 
+/** Replicas behind the pair serve bounded reads and watches, while the network slows down and breaks. */
+export const AGING = {
+  ...WITH_ARBITER,
+  arbiter: {},
+  nodeCount: 4,
+  hasCascade: true,
+  thinkMs: 1_000,
+  troubleMs: 30_000,
+  faultMs: 5_000,
+  judgesAge: true,
+} as const satisfies Partial<SimulationPlan>;
+
 /** Returns the plan of a world in which nothing happens but one drill. */
 export function drillPlan(drill: DrillName, more: ArbiterPlan = {}): Partial<SimulationPlan> {
   const { failoverAfterMs = 2_000, ...needs } = DRILL_NEEDS[drill] ?? {};
