@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { addCounts, noCounts } from './counters.ts';
-import { EXPIRING_KEYS, IN_STEP, LISTED_KEYS, WATCHED_KEYS } from './mutants/plans.ts';
+import { AGING, EXPIRING_KEYS, IN_STEP, LISTED_KEYS, WATCHED_KEYS } from './mutants/plans.ts';
 import { runSimulation } from './simulation.ts';
 import { effort } from '../../support/effort.ts';
 
@@ -43,6 +43,17 @@ describe('replicas in step, in the simulation', () => {
       for (const name of ['doubtfulReads', 'confirmedReads', 'heldReads', 'heldWrites'] as const) {
         expect(counters[name], name).to.be.greaterThan(0);
       }
+    });
+  }
+});
+
+describe('read replicas, in the simulation', () => {
+  for (const seed of effort({ quick: [1], full: [1, 2, 3] })) {
+    it(`keep the bounds of reads, and end the watches that fall behind (seed ${seed}) (slow)`, async () => {
+      const { violations, counters } = await runSimulation({ seed, plan: AGING });
+      expect(violations.map(({ code, message }) => `${code}: ${message}`)).to.deep.equal([]);
+      expect(counters.boundedReads, 'bounded reads on nodes that are not in step').to.be.greaterThan(10);
+      expect(counters.checkedWatches).to.be.greaterThan(100);
     });
   }
 });

@@ -194,7 +194,13 @@ export const AGING = {
   hasCascade: true,
   thinkMs: 1_000,
   troubleMs: 30_000,
-  faultMs: 5_000,
+  networkMs: 30,
+  faultMs: 3_000,
+  faults: [
+    ['cut-off', 2],
+    ['partition', 2],
+    ['distant-sites', 1],
+  ],
   judgesAge: true,
 } as const satisfies Partial<SimulationPlan>;
 
