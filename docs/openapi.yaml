@@ -982,9 +982,11 @@ components:
         How fresh the result must be. The node's `readDefault` is the default. The header `Shiplog-Read` does the same.
 
         - `current`: it shows every write acknowledged at `ack=step`. A node that is not in step asks the primary.
+        - a duration such as `2s`: it shows every such write that was acknowledged longer ago than that.
         - `any`: the node answers from the data that it has.
         - `step`: the node answers only if it is in step.
-      schema: { type: string, enum: [current, any, step] }
+      schema:
+        anyOf: [{ type: string, enum: [current, any, step] }, { $ref: '#/components/schemas/Duration' }]
     maxLag:
       name: max_lag
       in: query
@@ -1734,7 +1736,7 @@ components:
         inStep: { type: boolean, description: Reads on this node see every write acknowledged at `ack=step`. }
         doubt: { oneOf: [{ $ref: '#/components/schemas/Doubt' }, { type: 'null' }] }
         mayBeDeposed: { type: boolean, description: The node is a primary that a replica may have replaced. }
-        readDefault: { type: string, enum: [current, any], description: What a read without `read` gets. }
+        readDefault: { type: string, description: 'What a read without `read` gets: `current`, `any` or a duration.' }
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }
         keyCount: { type: [integer, 'null'], description: The number of keys. It may be minutes old. }

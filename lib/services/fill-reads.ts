@@ -85,7 +85,7 @@ export class FillReads implements ShownFills {
   }
 
   /**
-   * Serves `POST /peer/fills`, with which a replica also asks for a read index: see current-reads.ts.
+   * Serves `POST /peer/fills`, with which a replica also asks for a read index: see freshness/current-reads.ts.
    * @throws ShiplogError `bad-request`; the error of `readIndex`.
    */
   async serve(request: TransportRequest, readIndex: () => Promise<ReadIndex>): Promise<TransportResponse> {

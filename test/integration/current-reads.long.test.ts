@@ -16,6 +16,7 @@ describe('plain reads of real nodes', () => {
     let lenient: NodeProcess;
     let embedded: Replica;
     let lenientEmbedded: Replica;
+    let eventsOfEarlierWatch: Promise<string>;
 
     before(async () => {
       cluster = await TestCluster.create();
@@ -30,6 +31,8 @@ describe('plain reads of real nodes', () => {
         readDefault: 'any',
       });
       await primary.set('price', '10', 'all');
+      const watch = await fetch(`${replica.url}/watch`, { headers: { accept: 'text/event-stream' } });
+      eventsOfEarlierWatch = watch.text().catch(String);
       await primary.kill();
       await eventually(async () => (await replica.request('GET', '/get/price')).status === 503);
     });
@@ -52,7 +55,7 @@ describe('plain reads of real nodes', () => {
       '/queues?',
       '/watch?initial=true&',
     ]) {
-      it(`fail at ${target}, but not with read=any`, async () => {
+      it(`fail at ${target}, but not with read=any or a wide bound`, async () => {
         const read = (query: string) =>
           target === '/mget?'
             ? replica.request('POST', target + query, { body: '{"keys":["price"]}' })
@@ -60,15 +63,23 @@ describe('plain reads of real nodes', () => {
         const refused = await read('wait=100ms');
         expect(refused.status).to.equal(503);
         expect(refused.body).to.match(/bin\/promote.*read=any/);
-        const { status, headers } = await read('wait=100ms&read=any');
-        expect(status).to.equal(/missing|collection/.test(target) ? 404 : 200);
-        expect(headers['shiplog-step']).to.equal('behind');
+        expect((await read('wait=100ms&read=1s')).status).to.equal(503);
+        for (const level of ['any', '1h']) {
+          const { status, headers } = await read(`wait=100ms&read=${level}`);
+          expect(status, level).to.equal(/missing|collection/.test(target) ? 404 : 200);
+          expect(headers['shiplog-step']).to.equal('behind');
+        }
       });
     }
 
-    it('leave a watch of changes and the facts of the node available', async () => {
-      const watched = await replica.request('GET', '/watch?wait=100ms');
+    it('end a watch with the cause, and refuse the next one, but not with read=any', async () => {
+      expect(await eventsOfEarlierWatch).to.match(/event: problem\ndata: .*not-in-step.*\n\n$/);
+      expect((await replica.request('GET', '/watch?wait=100ms')).status).to.equal(503);
+      const watched = await replica.request('GET', '/watch?wait=100ms&read=any');
       expect([watched.status, watched.body.includes('"step":"behind"')]).to.deep.equal([200, true]);
+    });
+
+    it('leave the facts of the node available', async () => {
       const facts = await replica.request('POST', '/mget?facts=true', { body: '{"keys":[]}' });
       expect(facts.status).to.equal(200);
     });

@@ -107,8 +107,9 @@ async function waitUntilFresh(
   await whileConnected(requester, async (signal) => {
     if (min !== undefined) await node.reads.waitFor(min, waitMs, signal);
     if (level === 'step') await node.step.untilSure(waitMs, signal);
-    else if (request.isRead && level !== 'any')
+    else if (request.isRead && level !== 'any') {
       request.readIndex = await node.current.untilCurrent(level, waitMs, signal);
+    }
   });
   const current = head.checkAccess(requester.access());
   if (!current.includes(grant)) throw current.refusal('it lost other keys while the request waited');

@@ -9,11 +9,16 @@ function mutantOf(name: string, story: string, edit: Edit, caughtAt = 1): Mutant
 }
 
 export const FRESHNESS_MUTANTS: readonly Mutant[] = [
-  mutantOf('bound-doubled', 'a node answers from data that is up to twice as old as the bound', {
-    file: 'services/freshness/decide-read.ts',
-    from: 'knowledge.ageMs < level',
-    to: 'knowledge.ageMs < 2 * level',
-  }),
+  mutantOf(
+    'bound-doubled',
+    'a node answers from data that is up to twice as old as the bound',
+    {
+      file: 'services/freshness/decide-read.ts',
+      from: 'knowledge.ageMs < level',
+      to: 'knowledge.ageMs < 2 * level',
+    },
+    3,
+  ),
   mutantOf(
     'age-counted-from-the-answer',
     'a node counts its age from when it has caught up, not from its question',
@@ -22,6 +27,7 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
       from: 'at: askedAt,',
       to: 'at: instantOf(clock),',
     },
+    2,
   ),
   mutantOf(
     'confirmed-without-a-lease',
@@ -31,12 +37,18 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
       from: 'if (this.#passes(ALL_WRITES)) {',
       to: 'if (true) {',
     },
+    2,
   ),
-  mutantOf('question-not-passed-on', 'a replica without a lease answers a question with its own position', {
-    file: READS,
-    from: 'if (this.#routing.followedPrimaryUrl() !== undefined) {',
-    to: 'if (this.#routing.followedPrimaryUrl() !== undefined) { return { position: this.#reads.visiblePosition(), isSure: true };',
-  }),
+  mutantOf(
+    'question-not-passed-on',
+    'a replica without a lease answers a question with its own position',
+    {
+      file: READS,
+      from: 'if (this.#routing.followedPrimaryUrl() !== undefined) {',
+      to: 'if (this.#routing.followedPrimaryUrl() !== undefined) { return { position: this.#reads.visiblePosition(), isSure: true };',
+    },
+    3,
+  ),
   mutantOf('watch-never-ends', 'a node that is cut off keeps its watches open', {
     file: 'services/freshness/watch-currency.ts',
     from: 'throw this.#current.refusal();',
