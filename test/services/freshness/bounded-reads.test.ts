@@ -2,6 +2,9 @@ import { expect } from 'chai';
 import { type SinonSpy, restore, spy, stub } from 'sinon';
 import { FILLS_PATH } from '../../../lib/services/fill-reads.ts';
 import type { CurrentReads } from '../../../lib/services/freshness/current-reads.ts';
+import { instantOf } from '../../../lib/env/time/instant.ts';
+import { DataAge } from '../../../lib/services/freshness/data-age.ts';
+import type { Engine } from '../../../lib/storage/engine.ts';
 import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
 import { StampedCalls } from '../../faults/simulation/stamped-calls.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
@@ -114,6 +117,26 @@ describe('a bounded read', () => {
       stub(far.node.reads, 'waitFor').callsFake(() => new Promise(() => {}));
       await cluster.clock.advance(2_100);
       expect(far.node.current.mayAnswer(2_000)).to.equal(false);
+    });
+
+    it('does not rely on a confirmation of data that the node has since replaced', async () => {
+      await read(far, '1m');
+      const position = far.node.reads.visiblePosition();
+      const engine = { visibleLsn: position.lsn, history: far.node.reads.hotReads()!.history };
+      const { clock } = cluster;
+      const age = new DataAge({
+        clock,
+        state: () => 'following',
+        engine: () => engine as Engine,
+        renew: () => Promise.resolve(),
+      });
+      age.confirm({ at: instantOf(clock), position, isAnswered: true });
+      expect(age.ms).to.equal(0);
+      engine.visibleLsn -= 1;
+      expect(age.ms).to.equal(Infinity);
+      engine.visibleLsn += 1;
+      age.confirm({ at: instantOf(clock), position: { ...position, epochNumber: 9 }, isAnswered: true });
+      expect(age.ms).to.equal(Infinity);
     });
 
     it('does not count on time in which the machine was suspended', async () => {
