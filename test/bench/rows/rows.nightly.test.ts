@@ -39,6 +39,7 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
         's',
       ),
   ),
+  'read-replicas': [/\| 8 \| \d[\d,]* µs \| \d/, /takes a read replica \d/],
   failover: [/stopped cleanly \| \d/, /killed \| \d/, /frozen \| [1-9]/],
   'redis-gateway': [/\d calls\/s/],
   'shared-key': [/HINCRBY \| 12 \| [1-9]/, /`update` \| 3 \| [1-9]/],

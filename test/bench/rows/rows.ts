@@ -10,6 +10,7 @@ import { largeTable } from './large-table.ts';
 import { largeWork } from './large-work.ts';
 import { longQueues } from './long-queues.ts';
 import { messages } from './messages.ts';
+import { readReplicas } from './read-replicas.ts';
 import { redisGateway } from './redis-gateway.ts';
 import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
@@ -24,6 +25,7 @@ export const ROWS: readonly Row[] = [
   webPages,
   deployedPair,
   largeStore,
+  readReplicas,
   failover,
   redisGateway,
   sharedKey,
