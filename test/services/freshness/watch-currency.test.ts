@@ -43,6 +43,9 @@ describe('a watch', () => {
       far = pair.member('far', { follow: b.url });
       await far.start();
       await cluster.clock.advance(3_000);
+      // `GET /watch` does this before its first check.
+      const { level, waitMs } = watchOn(far).opening;
+      await cluster.clock.until(far.node.current.untilCurrent(level!, waitMs, new AbortController().signal));
     });
 
     it('stays open on all healthy nodes, however short its wait', async () => {
