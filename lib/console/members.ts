@@ -12,6 +12,7 @@ interface Lag {
   readonly tone: 'good' | 'bad' | '';
 }
 
+const READ_REPLICA = 'read replica';
 const BEHIND_MS = 1_000;
 const AWAY: Lag = { lag: 'not connected', tone: 'bad' };
 const NONE: Lag = { lag: '–', tone: '' };
@@ -21,12 +22,23 @@ export function memberRows(status: ShownStatus): readonly MemberRow[] {
   const all: readonly MemberStatus[] = members.some(({ nodeId }) => nodeId === ownId)
     ? members
     : [...members, status];
-  return all.map((member) => ({
+  const rows = all.map((member) => ({
     name: member.name,
     url: member.url,
     isOwn: member.nodeId === ownId,
     ...standingOf(member, status),
   }));
+  // A read replica is in no member list, and does not tell its upstream its URL.
+  const readReplicas = status.followers
+    .filter(({ readReplica }) => readReplica === true)
+    .map((follower) => ({
+      name: follower.name,
+      url: '',
+      isOwn: false,
+      role: READ_REPLICA,
+      ...lagOf(follower),
+    }));
+  return [...rows, ...readReplicas];
 }
 
 /** Returns the lag of a primary's slowest follower, or a replica's own lag. */
@@ -60,13 +72,16 @@ export function failoverReadinessOf({ failover }: ShownStatus): string {
 function standingOf({ nodeId, url }: MemberStatus, status: ShownStatus): Lag & Pick<MemberRow, 'role'> {
   const { role, upstream, followers, members, inStep } = status;
   if (nodeId === status.nodeId) {
-    return { role, ...(role === 'primary' ? NONE : lagOf(upstream && { ...upstream, inStep })) };
+    return {
+      role: status.readReplica === true ? READ_REPLICA : role,
+      ...(role === 'primary' ? NONE : lagOf(upstream && { ...upstream, inStep })),
+    };
   }
   if (role === 'primary') {
     return { role: 'replica', ...lagOf(followers.find((follower) => follower.nodeId === nodeId)) };
   }
   // A replica's status does not name the primary, so the console infers which member is the primary:
-  // - If the replica is missing from the member list, it follows another replica. The primary is unknown.
+  // - If the replica is missing from the member list, it is a read replica. The primary is unknown.
   // - If the list has only one other member, that member is the primary.
   // - Otherwise the primary is the member whose URL the replica follows.
   const others = members.filter((member) => member.nodeId !== status.nodeId);

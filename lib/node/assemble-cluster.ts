@@ -21,6 +21,7 @@ import { NodeFacts } from '../cluster/peers/node-facts.ts';
 import type { VoteBook } from '../cluster/votes/vote-book.ts';
 import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
+import { ReplicaRole } from '../cluster/membership/replica-role.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ReadGate } from '../cluster/read-gate.ts';
 import type { FailoverFile } from '../cluster/record/failover-file.ts';
@@ -64,6 +65,7 @@ export interface AssemblyOptions {
 /** The node's role, its data and its link to the upstream. Each later component picks the parts that it needs. */
 interface NodeState extends Pick<AssemblyOptions, 'node' | 'directory' | 'members' | 'book'> {
   readonly role: Role;
+  readonly replicaRole: ReplicaRole;
   readonly fullDisk: FullDiskPolicy;
   readonly time: ClusterTime;
   readonly acknowledgements: Acknowledgements;
@@ -122,7 +124,8 @@ function assembleState(options: AssemblyOptions, later: Later): NodeState {
   const { clockAheadMs, clockCorrections: corrections } = directory.identity;
   const time = new ClusterTime({ clock, leads: () => commitsWrites(role.state), clockAheadMs, corrections });
   const keepsStep = (): boolean => isStepConfigured(live());
-  const base = { node, directory, members, book, role, fullDisk, time, keepsStep };
+  const replicaRole = new ReplicaRole({ node, directory, members, fullDisk });
+  const base = { node, directory, members, book, role, replicaRole, fullDisk, time, keepsStep };
 
   const policy = (): FailoverPolicy => later().policy;
   const minAppliedChanges = new Broadcast();
@@ -132,7 +135,6 @@ function assembleState(options: AssemblyOptions, later: Later): NodeState {
     ...base,
     nodeId: () => directory.identity.nodeId,
     longLeases,
-    followsPrimary: () => directory.identity.followsPrimary,
     listener: () => later().upstreamEvents,
     onMinAppliedLsn: () => minAppliedChanges.fire(),
     onFailed: (error) => role.fail(error),

@@ -26,6 +26,8 @@ export interface NodeStatus {
    * new primary.
    */
   readonly role: NodeRole;
+  /** This is present for a read replica, whose `role` is `replica`. */
+  readonly readReplica?: boolean | undefined;
   /** The state of the node's role machine, in one word. */
   readonly state: string;
   readonly url: string;
@@ -191,6 +193,8 @@ export interface FollowerStatus {
   readonly table: TableStatus;
   /** This is present for a replica within a program. */
   readonly neverTakesOver?: boolean;
+  /** This is present for a read replica, in place of `neverTakesOver`. */
+  readonly readReplica?: boolean;
 }
 
 export interface TaskStatus {

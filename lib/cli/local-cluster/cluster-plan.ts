@@ -164,6 +164,8 @@ export function serveFlags(node: PlannedNode): readonly string[] {
     ...['--host', HOST],
     ...['--port', String(node.port)],
     ...(node.follow === undefined ? [] : ['--follow', node.follow]),
+    // A failover during the start must not turn a new node into a read replica.
+    ...(node.follow === undefined ? [] : ['--read-replica', 'false']),
     ...(node.arbiter === undefined ? [] : ['--arbiter', node.arbiter]),
     ...(node.archiveDirectory === undefined ? [] : ['--archive', node.archiveDirectory]),
     ...(node.evict ?? []).flatMap((bound) => ['--evict', bound]),

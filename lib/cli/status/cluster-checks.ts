@@ -63,7 +63,7 @@ export class ClusterChecks {
     return keepers.every(({ checks }) => checks !== undefined) ? 'proven' : 'claimed';
   }
 
-  /** Returns false for a replica of a replica, and for a replica within a program. */
+  /** Returns false for a read replica, and for a replica within a program. */
   #mayLead(nodeId: string): boolean {
     const primary = this.#primary;
     if (primary === undefined || primary.nodeId === nodeId) return true;

@@ -15,7 +15,12 @@ export function remarksOnQuotas(statuses: readonly StatusDocument[]): readonly s
 
 function mayTakeOver({ nodeId, clusterId }: StatusDocument, leading: StatusDocument): boolean {
   const follower = leading.followers.find((each) => each.nodeId === nodeId);
-  return clusterId !== null && follower !== undefined && follower.neverTakesOver !== true;
+  return (
+    clusterId !== null &&
+    follower !== undefined &&
+    follower.neverTakesOver !== true &&
+    follower.readReplica !== true
+  );
 }
 
 function remarksOnUse({ name, usedBytes, quotaBytes }: QuotaStatus): readonly string[] {

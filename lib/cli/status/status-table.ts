@@ -64,6 +64,7 @@ export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): rea
   return [
     ...answers.flatMap(({ url, error }) => (error === undefined ? [] : [`${url}: ${error}`])),
     ...answers.flatMap(({ url, status }) => (status === null ? [] : remarksOf(url, status))),
+    ...remarksOnReadReplicas(answers),
     ...remarksOnOutsiders(answers),
     ...remarksOnVersions(answers),
     ...remarksOnUpgrade(answers),
@@ -181,19 +182,32 @@ function remarksOnAddresses({ members }: StatusDocument): string[] {
 }
 
 /**
- * Warns of nodes that replicate from another replica instead of the primary. Typically their configuration
- * still names a former primary.
- *
- * Such a node does not count as a cluster member, and can't be promoted. The operator should learn that
- * before a failover is needed.
+ * Warns of a primary whose only replicas are read replicas. Typically one of them was meant as the second node
+ * of the pair, and first followed the wrong URL. The operator should learn that before a failover is needed.
  */
+function remarksOnReadReplicas(answers: readonly NodeAnswer[]): string[] {
+  const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
+  return statuses.filter(takesWrites).flatMap(({ name, nodeId, clusterId, members, followers }) => {
+    const names = [...followers, ...statuses.filter((status) => status.clusterId === clusterId)]
+      .filter(({ readReplica }) => readReplica === true)
+      .map((replica) => replica.name);
+    if (names.length === 0 || members.some((member) => member.nodeId !== nodeId)) return [];
+    return [
+      `${name} has only read replicas (${[...new Set(names)].join(', ')}), so no write waits for a second copy, ` +
+        'and no node can take over; to make one a member, restart it with readReplica set to false',
+    ];
+  });
+}
+
+/** Warns of a node that follows a replica without being a read replica, as one of release 2.0 can. */
 function remarksOnOutsiders(answers: readonly NodeAnswer[]): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
   const primary = statuses.find(takesWrites);
   if (primary === undefined) return [];
-  return statuses.flatMap(({ name, nodeId, clusterId, state, upstream }) => {
+  return statuses.flatMap(({ name, nodeId, clusterId, state, upstream, readReplica }) => {
     const isOutsider =
       state === 'following' &&
+      readReplica !== true &&
       clusterId === primary.clusterId &&
       !primary.members.some((member) => member.nodeId === nodeId);
     if (!isOutsider || upstream === null || upstream.url === primary.url) return [];
@@ -271,7 +285,9 @@ function silentRow(answer: NodeAnswer, answers: readonly NodeAnswer[]): readonly
  * Returns the role to display. A primary that is fenced (barred from taking writes) still reports the role
  * `primary`, and is shown as `former primary`.
  */
-function roleOf({ role, fence }: StatusDocument): string {
+function roleOf({ role, fence, readReplica }: StatusDocument): string {
+  // One word, because scripts read the piped table by its columns.
+  if (readReplica === true) return 'read-replica';
   return role === 'primary' && fence !== null ? 'former primary' : role;
 }
 

@@ -76,6 +76,7 @@ export class Takeover {
   get isAble(): boolean {
     const { node, directory, facts, isToldToStop } = this.#dependencies;
     if (isToldToStop() || node.neverTakesOver === true || facts.tableDamage !== null) return false;
+    if (facts.replicaRole === 'read-replica') return false;
     const { state } = facts;
     if (state === 'fenced') return directory.identity.fence?.kind === 'superseded';
     return state === 'following' || state === 'promised' || state === 'handed-over';

@@ -15,7 +15,7 @@ import { backoffMs } from '../../env/time/backoff.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/stated-level.ts';
-import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
+import type { StreamRole } from '../membership/replica-role.ts';
 import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import { OWN_FORMAT_HEADERS, type SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
@@ -35,7 +35,7 @@ export interface BootstrapOptions {
   readonly upstreamUrl: () => string;
   /** Describes the node's existing data, if any. A snapshot that lacks this data is refused. */
   readonly own: OwnData | undefined;
-  readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
+  readonly replicaRole: StreamRole;
 }
 
 /** Describes the data that a node had before it closed its storage engine to download a snapshot. */
@@ -209,7 +209,7 @@ export class Bootstrap {
     { clusterId, lsn, chain, epoch }: SnapshotDescription,
     attempt: AbortController,
   ): Promise<StoredStream> {
-    const { node, directory, onHeartbeat } = this.#options;
+    const { node, directory, replicaRole } = this.#options;
     const { disk } = node.environment;
     // Delete any log from a previous download attempt. This attempt's snapshot may be at a different
     // position, so the old log may not start where the snapshot ends.
@@ -227,7 +227,7 @@ export class Bootstrap {
       // that are newer than the snapshot. The full list of epochs is inside the snapshot, which has not
       // arrived yet.
       history: new EpochHistory([{ ...epoch, firstLsn: lsn, lastLsn: null, endChain: null }]),
-      onHeartbeat,
+      replicaRole,
       // The upstream may refuse to send the log if the upstream's data has changed since the snapshot.
       // Nothing is wrong with this node's data, so report an error that leads to a fresh download.
       onRefused: (error) =>

@@ -20,6 +20,7 @@ import type { PeerState } from '../peers/peer-state.ts';
 import type { ReplacementApi } from '../peers/replacement-api.ts';
 import type { VoteBook } from '../votes/vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
+import type { StreamRole } from '../membership/replica-role.ts';
 import type { UpstreamAddress } from '../replication/upstream-address.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { isEnding } from '../role-machine.ts';
@@ -38,6 +39,7 @@ export interface DataReplacementOptions {
   readonly generation: Pick<CurrentGeneration, 'engine' | 'open' | 'close'>;
   readonly upstream: Pick<UpstreamLink, 'stop' | 'isFollowingPrimary'>;
   readonly upstreamAddress: UpstreamAddress;
+  readonly replicaRole: StreamRole;
   readonly fencing: Pick<Fencing, 'diverge' | 'saveFence' | 'setRejoinAllowed'>;
   readonly fullDisk: FullDiskPolicy;
   readonly salvage: Pick<SalvageKeeper, 'write'>;
@@ -154,7 +156,7 @@ export class DataReplacement implements ReplacementApi {
 
   async #reseed(url: string, own: OwnData, plan?: RewindPlan): Promise<void> {
     const { role, upstreamAddress } = this.#options;
-    await upstreamAddress.set(url, true);
+    await upstreamAddress.set(url);
     if (role.state !== 'fenced') return;
     this.#own = own;
     this.#rewindPlan = plan;
@@ -267,12 +269,12 @@ export class DataReplacement implements ReplacementApi {
   }
 
   get #downloadOptions(): Omit<BootstrapOptions, 'own'> {
-    const { node, directory, upstreamAddress } = this.#options;
+    const { node, directory, upstreamAddress, replicaRole } = this.#options;
     return {
       node,
       directory,
       upstreamUrl: () => upstreamAddress.url!,
-      onHeartbeat: (heartbeat) => upstreamAddress.noteHeartbeat(heartbeat),
+      replicaRole,
     };
   }
 

@@ -8,7 +8,7 @@ import type { Batch } from '../../protocol/operation.ts';
 import { Wal } from '../../storage/wal/wal.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import { LogReceiver } from '../replication/log-receiver.ts';
-import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
+import type { StreamRole } from '../membership/replica-role.ts';
 
 export interface StoredStreamOptions {
   readonly node: ClusterOptions;
@@ -21,7 +21,7 @@ export interface StoredStreamOptions {
   readonly base: LogPoint;
   /** The epochs up to `base`. The last one is enough. */
   readonly history: EpochHistory;
-  readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
+  readonly replicaRole: StreamRole;
   /** Is called after each group of frames is durable. */
   readonly onStored?: (batches: readonly Batch[]) => void;
   /** Is called if the upstream refuses for good to continue from `base`. */
@@ -84,7 +84,7 @@ export class StoredStream {
       nodeName: node.name,
       advertiseUrl: node.advertiseUrl,
       onMembers: () => {},
-      onHeartbeat: options.onHeartbeat,
+      replicaRole: options.replicaRole,
       onRefused: options.onRefused,
       onFailed: options.onFailed,
     });

@@ -1,5 +1,6 @@
 /** Decides which primary a node follows, and what it has to do for that. This module is pure. */
 import type { Epoch, EpochRef } from '../../protocol/epoch-history.ts';
+import type { ReplicaRoleName } from '../../storage/directory/identity.ts';
 import { judgePeer, sharedWith } from '../peers/judge-peer.ts';
 import type { PeerState } from '../peers/peer-state.ts';
 import type { Term } from '../peers/term.ts';
@@ -12,8 +13,9 @@ export interface FollowingFacts {
   readonly hasPrimaryAnswered: boolean;
   readonly term: Term;
   readonly upstreamUrl: string | null;
-  /** False if the operator has told this node to follow another replica. */
-  readonly followsPrimary: boolean;
+  /** The id of the node that has answered at `upstreamUrl`, which need not be the URL that it advertises. */
+  readonly upstreamNodeId: string | undefined;
+  readonly replicaRole: ReplicaRoleName;
   /** True if the upstream has been silent for too long, or should be the primary and has lost that role. */
   readonly isUpstreamLost: boolean;
   /** True if this node's log has the same epochs as the primary's, but other checksums. */
@@ -48,6 +50,21 @@ export function choosePrimary(own: PeerState, peers: readonly PeerState[]): Peer
   return found;
 }
 
+/**
+ * Chooses a new upstream for a read replica that can't reach the primary: a replica that hears the primary, and
+ * has all of this node's log. Only members qualify, because two read replicas could choose each other.
+ */
+export function chooseRelay(own: PeerState, peers: readonly PeerState[]): PeerState | undefined {
+  return peers.find(
+    (peer) =>
+      peer.state === 'following' &&
+      peer.isFollowing &&
+      peer.members.some(({ nodeId }) => nodeId === peer.nodeId) &&
+      peer.clusterId === own.clusterId &&
+      Math.min(sharedWith(own, peer), peer.end.lsn) >= own.end.lsn,
+  );
+}
+
 export function mayFollow({ promises }: PeerState, epoch: EpochRef): boolean {
   return promises.every(
     (vote) => vote.kind === 'switchover' || epoch.id === vote.epoch.id || epoch.number > vote.epoch.number,
@@ -55,7 +72,8 @@ export function mayFollow({ promises }: PeerState, epoch: EpochRef): boolean {
 }
 
 export function planFollowing(facts: FollowingFacts): FollowingPlan {
-  const { own, primary, peers, upstreamUrl, followsPrimary, isRejoinAllowed } = facts;
+  const { own, primary, peers, upstreamUrl, upstreamNodeId, replicaRole, isRejoinAllowed } = facts;
+  const isMember = replicaRole === 'member';
   const { state } = own;
   const isSameEpoch = primary.history.current!.id === own.history.current?.id;
   // Within one epoch, nothing decides which of two conflicting logs wins. The conflict lasts until an
@@ -63,8 +81,8 @@ export function planFollowing(facts: FollowingFacts): FollowingPlan {
   if (state === 'diverged' && isSameEpoch) return { kind: 'stay' };
   const forkLsn = sharedWith(own, primary);
   const isContained = forkLsn >= own.end.lsn;
-  // After a change of primary, only a replica that the operator has put behind another one stays there.
-  const keepsUpstream = !facts.isUpstreamLost && (isSameEpoch || (!followsPrimary && isContained));
+  // After a change of primary, a member must move, because it confirms only to its upstream.
+  const keepsUpstream = !facts.isUpstreamLost && (isSameEpoch || (!isMember && isContained));
   if (state === 'following' && keepsUpstream) return { kind: 'reconnect' };
   if (primary.url === own.url && !facts.hasPrimaryAnswered) {
     const reason =
@@ -77,12 +95,14 @@ export function planFollowing(facts: FollowingFacts): FollowingPlan {
     // The download of a snapshot has its own retries. The primary becomes the source for the next attempt,
     // unless the operator chose another source that is ready to serve.
     const hasReadyUpstream =
-      !followsPrimary && peers.some((peer) => peer.url === upstreamUrl && peer.isReady);
+      !isMember && peers.some((peer) => peer.nodeId === upstreamNodeId && peer.isReady);
     return { kind: upstreamUrl === primary.url || hasReadyUpstream ? 'stay' : 'follow' };
   }
   if (!isContained) {
     const beyond = own.history.epochs.filter((epoch) => (epoch.lastLsn ?? own.end.lsn) > forkLsn);
-    const isAllowed = isRejoinAllowed || beyond.every((epoch) => isOfOwnTerm(facts, epoch));
+    // No write was acknowledged because a read replica had it, so its tail needs no operator.
+    const isAllowed =
+      isRejoinAllowed || replicaRole === 'read-replica' || beyond.every((epoch) => isOfOwnTerm(facts, epoch));
     return { kind: 'leave-tail', forkLsn, isAllowed };
   }
   // This node can't tell which of the two logs is damaged, so only an operator can let it replace its own.

@@ -39,11 +39,14 @@ export class Following {
     this.#options = options;
   }
 
-  /** Makes this node a replica of the primary, durably. The primary must have all of this node's log. */
+  /**
+   * Makes this node a replica of the peer, durably. The peer must have all of this node's log. It is the primary,
+   * unless this node is a read replica.
+   */
   async follow({ nodeId, url }: PeerState): Promise<void> {
     const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
     await upstream.stop();
-    await upstreamAddress.set(url, true);
+    await upstreamAddress.set(url);
     // Keep the fence during a snapshot download. If the node restarted before the download ends, it would
     // serve its outdated data.
     if (role.state !== 'bootstrapping') await directory.changeIdentity({ kind: 'fence', fence: null });

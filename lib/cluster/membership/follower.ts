@@ -10,6 +10,8 @@ export interface FollowerIdentity {
   readonly writeLevel: number;
   /** Such a follower needs no arbiter. */
   readonly neverTakesOver?: boolean | undefined;
+  /** Such a follower never becomes a member. */
+  readonly isReadReplica?: boolean | undefined;
   /** True if the follower accepts groups that the primary is still syncing. */
   readonly takesEarly?: boolean | undefined;
   /** The follower's release. */
@@ -75,6 +77,7 @@ export function connected(
     url: claim.url,
     writeLevel: claim.writeLevel,
     neverTakesOver: claim.neverTakesOver,
+    isReadReplica: claim.isReadReplica,
     version: claim.version,
     streamId: claim.streamId,
     sentLsn: claim.afterLsn,

@@ -25,7 +25,7 @@ export interface MembershipOptions {
 
 export class Membership {
   readonly #options: MembershipOptions;
-  /** True once any follower has confirmed since this node started or became the primary. */
+  /** True once a follower other than a read replica has confirmed since this node started or became the primary. */
   #hasConfirmation = false;
   /**
    * The monotonic time at which this node started or became the primary. Infinity after `warnIfIsolated` has
@@ -83,7 +83,7 @@ export class Membership {
   }
 
   /**
-   * On the primary, adds the stream's follower to the member list.
+   * On the primary, adds the stream's follower to the member list, unless it is a read replica.
    *
    * Do not call this until the follower has sent `POST /peer/confirm`. A `GET /wal` is not enough, because
    * any web page can make a browser send a GET. Nodes find the primary by asking the members, so a fake
@@ -92,9 +92,8 @@ export class Membership {
   async enroll(stream: StreamRef): Promise<void> {
     const { members, followers, isPrimary } = this.#options;
     const follower = followers.ofStream(stream);
-    if (follower !== undefined && follower.url !== '' && isPrimary() && !members.hasSaved(follower)) {
-      await members.add(follower);
-    }
+    if (follower === undefined || follower.isReadReplica === true || follower.url === '') return;
+    if (isPrimary() && !members.hasSaved(follower)) await members.add(follower);
   }
 
   /**

@@ -1,8 +1,10 @@
 /** Gives failover a read-only view of the local node. */
+import { LIMITS } from '../../base/limits.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { EpochEndOperation } from '../../protocol/operation.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ReplicaRoleName } from '../../storage/directory/identity.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
@@ -174,15 +176,26 @@ export class NodeFacts {
     return this.#options.upstreamAddress.url;
   }
 
-  /** False if this replica stays behind the replica that the operator chose, even after a failover. */
-  get followsPrimary(): boolean {
-    return this.#options.directory.identity.followsPrimary;
+  /** What this node is while it is a replica. A primary counts as a member. */
+  get replicaRole(): ReplicaRoleName {
+    return this.#options.directory.identity.replicaRole ?? 'member';
+  }
+
+  /** True if this replica should look for another upstream. */
+  get isUpstreamLost(): boolean {
+    const { status, silentMs } = this.#options.upstream;
+    // A read replica loses nothing by moving, and its reads fail until it has. But an upstream that is
+    // connected may only be waiting for a failover.
+    const isHurried = this.replicaRole === 'read-replica' && status?.isConnected !== true;
+    return this.isLeftBehind || silentMs >= (isHurried ? LIMITS.primarySilentMs : LIMITS.peerSilentMs);
   }
 
   /** True if this replica should follow the primary directly, but its upstream has become a replica. */
   get isLeftBehind(): boolean {
     const path = this.#options.upstream.status?.heartbeat?.path;
-    return this.state === 'following' && this.followsPrimary && path !== undefined && path.length > 1;
+    return (
+      this.state === 'following' && this.replicaRole === 'member' && path !== undefined && path.length > 1
+    );
   }
 
   /** The time since the primary's last sign of life, even a relayed one. Infinity without a stream. */

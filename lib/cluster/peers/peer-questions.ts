@@ -63,6 +63,7 @@ export class PeerQuestions {
   /** The URLs that have timed out during this node's promotion. Undefined outside a promotion. */
   #silentUrls: Set<string> | undefined;
   readonly #refusingUrls = new Set<string>();
+  #upstreamAnswer: Answer | undefined;
 
   constructor(dependencies: PeerQuestionsDependencies) {
     this.#dependencies = dependencies;
@@ -272,6 +273,12 @@ export class PeerQuestions {
     return answer !== undefined && isSameProcess(this.#facts.peerState(), answer);
   }
 
+  /** The id of the node that answered the last request to the upstream's URL, if one did. */
+  get upstreamNodeId(): string | undefined {
+    const [url, state] = this.#upstreamAnswer ?? [];
+    return url === this.#facts.upstreamUrl ? state?.nodeId : undefined;
+  }
+
   /** Returns true if the last request for a state found that nothing listens at `url`. */
   isRefusing(url: string): boolean {
     return this.#refusingUrls.has(url);
@@ -308,11 +315,13 @@ export class PeerQuestions {
       const answer = await this.#ask(url, '/peer/state', own, STATE_TIMEOUT_MS);
       this.#refusingUrls.delete(url);
       const state = parsePeerState(answer);
+      if (url === this.#facts.upstreamUrl) this.#upstreamAnswer = [url, state];
       if (state.timeMs !== undefined) {
         this.#dependencies.onPeerTime(state.timeMs, clock.monotonicMs() - askedMs);
       }
       return state;
     } catch (error) {
+      if (url === this.#facts.upstreamUrl) this.#upstreamAnswer = undefined;
       // The set needs a bound, because peers can name any number of URLs.
       if (this.#refusingUrls.size >= LIMITS.membersMax) this.#refusingUrls.clear();
       if (error instanceof TransportError && error.isRefused) this.#refusingUrls.add(url);

@@ -4,7 +4,6 @@
  *
  * This module also resolves the votes that interrupted promotions have left open.
  */
-import { LIMITS } from '../../base/limits.ts';
 import type { Environment } from '../../env/environment.ts';
 import { commandLine } from '../../env/observe/command-line.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
@@ -14,10 +13,16 @@ import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverPolicy } from '../failover-policy.ts';
 import type { FenceKind, Fencing } from '../following/fencing.ts';
-import { type FollowingPlan, choosePrimary, planFollowing } from '../following/following-plan.ts';
+import {
+  type FollowingPlan,
+  choosePrimary,
+  chooseRelay,
+  planFollowing,
+} from '../following/following-plan.ts';
 import type { Following } from '../following/following.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
 import type { NodeFacts } from '../peers/node-facts.ts';
+import type { PeerQuestions } from '../peers/peer-questions.ts';
 import { type PeerState, hasLostEpoch } from '../peers/peer-state.ts';
 import type { Candidacy, SuccessionOutcome } from '../epochs/succession.ts';
 import type { Vote, VoteBook } from '../votes/vote-book.ts';
@@ -27,6 +32,7 @@ export interface PrimarySearchDependencies {
   readonly environment: Environment;
   readonly logger: Logger;
   readonly facts: NodeFacts;
+  readonly questions: Pick<PeerQuestions, 'upstreamNodeId'>;
   readonly members: MemberList;
   readonly book: VoteBook;
   readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
@@ -116,9 +122,18 @@ export class PrimarySearch {
     // from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
-    if (state === 'following' && !this.#facts.peerState().isFollowing) {
-      this.#dependencies.following.reconnect();
-    }
+    if (state === 'following' && !this.#facts.peerState().isFollowing)
+      await this.#followWithoutPrimary(asked);
+  }
+
+  /** A read replica may find the log at another member. Any other node keeps trying its upstream. */
+  async #followWithoutPrimary(asked: ReadonlyMap<string, PeerState>): Promise<void> {
+    const { facts, following, questions } = this.#dependencies;
+    const others = [...asked.values()].filter(({ nodeId }) => nodeId !== questions.upstreamNodeId);
+    const mayMove = facts.replicaRole === 'read-replica' && facts.isUpstreamLost;
+    const relay = mayMove ? chooseRelay(facts.peerState(), others) : undefined;
+    if (relay === undefined) following.reconnect();
+    else await following.follow(relay);
   }
 
   /**
@@ -177,7 +192,7 @@ export class PrimarySearch {
     peers: readonly PeerState[],
     asked: ReadonlyMap<string, PeerState>,
   ): Promise<void> {
-    const { facts, fencing, following } = this.#dependencies;
+    const { facts, fencing, following, questions } = this.#dependencies;
     const own = facts.peerState();
     const plan = planFollowing({
       own,
@@ -186,8 +201,9 @@ export class PrimarySearch {
       hasPrimaryAnswered: asked.has(primary.nodeId),
       term: facts.term,
       upstreamUrl: facts.upstreamUrl,
-      followsPrimary: facts.followsPrimary,
-      isUpstreamLost: facts.isLeftBehind || facts.upstreamSilentMs() >= LIMITS.peerSilentMs,
+      upstreamNodeId: questions.upstreamNodeId,
+      replicaRole: facts.replicaRole,
+      isUpstreamLost: facts.isUpstreamLost,
       isDamaged: facts.isDamaged,
       isRejoinAllowed: fencing.isRejoinAllowed,
     });

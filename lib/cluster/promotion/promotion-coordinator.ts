@@ -91,6 +91,7 @@ export class PromotionCoordinator {
     this.#replaced = new ReplacedMembers({ ...dependencies, peers: this.peers });
     this.#search = new PrimarySearch({
       ...dependencies,
+      questions: this.peers,
       fence: (kind, reason) => this.#fence(kind, reason),
       succeed: (candidacy) => this.succeed(candidacy),
     });

@@ -8,7 +8,7 @@
 import { counted } from '../../base/counted.ts';
 import { unreachable } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
-import { commandLine, commandLineWithKey } from '../../env/observe/command-line.ts';
+import { commandLineWithKey } from '../../env/observe/command-line.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { type ClaimFacts, planClaim } from '../epochs/claim-plan.ts';
@@ -39,6 +39,7 @@ export interface PromotionFacts {
    * if that node cannot be reached now.
    */
   readonly fenceReason: string | null;
+  readonly isReadReplica?: boolean;
   /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
   readonly refutation?: string | undefined;
   /** True if this node is about to exit, though its state may not be `stopping` yet. */
@@ -194,7 +195,17 @@ function livePrimaryOf({ own, answers }: PromotionFacts): PeerState | undefined 
   return found;
 }
 
-function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): PromotionRefusal | null {
+function judgeSwitchover(
+  { own, isReadReplica }: PromotionFacts,
+  primary: PeerState,
+): PromotionRefusal | null {
+  if (isReadReplica === true) {
+    return refuse(
+      'promotion-refused',
+      `${own.name} is a read replica: to make it a member, restart it with readReplica set to false, ` +
+        'then run this again',
+    );
+  }
   if (own.state === 'fenced' || own.state === 'diverged') {
     return refuse(
       'promotion-refused',
@@ -230,8 +241,7 @@ function judgeSwitchover({ own }: PromotionFacts, primary: PeerState): Promotion
   if (primary.members.every(({ nodeId }) => nodeId !== own.nodeId)) {
     return refuse(
       'promotion-refused',
-      `${primary.name} does not know ${own.name} as a member: if ${own.name} follows another replica, ` +
-        `start it with ${commandLine([], { follow: primary.url })}, then run this again`,
+      `${primary.name} does not know ${own.name} as a member yet: try again in a moment`,
     );
   }
   if (behind > SWITCHOVER_BEHIND_MAX) {
@@ -395,6 +405,12 @@ function stillStreaming(facts: PromotionFacts): PeerState | undefined {
 /** Returns why a failover could lose an unknown number of operations, or null if the loss can be counted. */
 function whyUncounted(facts: PromotionFacts): string | null {
   const { own, answers, members, primaryNodeId, fenceReason, arbiter } = facts;
+  if (facts.isReadReplica === true) {
+    return (
+      `${own.name} is a read replica, so it may lack acknowledged writes: ` +
+      'promote a member, or force this promotion if all members are lost'
+    );
+  }
   const objection = recordObjection(facts, false);
   if (objection !== null) return objection;
   if (!isListed(facts)) {
@@ -568,6 +584,9 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const replicas = members.filter((member) => member.nodeId !== primaryNodeId);
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
+  if (facts.isReadReplica === true) {
+    warnings.push(`${own.name} becomes a member: if its configuration sets readReplica, remove that option`);
+  }
   if (asked.length < replicas.length) {
     // Tell the operator which writes survive. If 2 replicas are silent, a write that 3 confirmed is on one
     // that answered. The target has it too, unless that replica is ahead.

@@ -235,6 +235,7 @@ export class Promotion {
       ...asked,
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
       fenceReason: this.#facts.fenceReason,
+      isReadReplica: this.#facts.replicaRole === 'read-replica',
       refutation: this.#dependencies.claims?.refutation,
       isToldToStop: this.#dependencies.claims?.isToldToStop,
       tableDamage: this.#facts.tableDamage,

@@ -12,6 +12,7 @@ import { fulfilVotes } from '../votes/fulfil-votes.ts';
 import type { AnnouncedPosition, VoteBook } from '../votes/vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
+import type { ReplicaRole } from '../membership/replica-role.ts';
 import type { NodeIdChange } from '../node-id-change.ts';
 import type { Role } from '../role.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
@@ -28,6 +29,7 @@ export interface UpstreamEventsOptions {
   readonly generation: Pick<CurrentGeneration, 'engine'>;
   readonly upstream: Pick<UpstreamLink, 'start' | 'confirm' | 'noteRefused'>;
   readonly upstreamAddress: UpstreamAddress;
+  readonly replicaRole: Pick<ReplicaRole, 'isIn' | 'isReadReplica'>;
   readonly fencing: Pick<Fencing, 'diverge'>;
   readonly idChange: NodeIdChange;
   readonly fullDisk: FullDiskPolicy;
@@ -60,9 +62,8 @@ export class UpstreamEvents implements UpstreamListener {
    * many operations this replica lacks.
    */
   onHeartbeat(heartbeat: HeartbeatFrame): void {
-    const { book, time, role, generation, upstreamAddress } = this.#options;
+    const { book, time, role, generation } = this.#options;
     const { epoch, lsn, path } = heartbeat;
-    upstreamAddress.noteHeartbeat(heartbeat);
     this.#options.onHeartbeat(heartbeat);
     // `path` lists the nodes that the heartbeat has passed, from the primary on. If it is empty, the time is
     // not a primary's.
@@ -136,15 +137,9 @@ export class UpstreamEvents implements UpstreamListener {
    * node joins, it therefore leaves itself out of its saved list until a heartbeat has confirmed the members.
    */
   onMembers(list: readonly Member[]): void {
-    const { node, directory, members, upstreamAddress } = this.#options;
+    const { directory, members, replicaRole } = this.#options;
     const { nodeId } = directory.identity;
-    // A wiped node has a new id, while the list may still have its old one.
-    const isOwn = (member: Member): boolean =>
-      member.nodeId === nodeId || (member.name === node.name && member.url === node.advertiseUrl);
-    const isMember = list.some(isOwn);
-    // A member must stream directly from the primary, also after a failover, because it confirms only to its
-    // upstream.
-    if (isMember) upstreamAddress.trackPrimary();
+    const isMember = !replicaRole.isReadReplica && replicaRole.isIn(list);
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
     const accepted =
       isListed || this.#unconfirmedList === undefined
@@ -210,7 +205,7 @@ export class UpstreamEvents implements UpstreamListener {
    * two data directories must be a copy.
    */
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
-    const { directory, role, generation, upstream, upstreamAddress, idChange, coordinator } = this.#options;
+    const { role, generation, upstream, upstreamAddress, idChange, coordinator } = this.#options;
     const url = upstreamAddress.url!;
     // A node whose upstream URL leads back to itself is refused as a duplicate too. A new id would not fix
     // that.
@@ -220,9 +215,8 @@ export class UpstreamEvents implements UpstreamListener {
     // The coordinator reconnects. If the id really is a duplicate, the next refusal calls this method again.
     if (isOwn || !mayChange()) return coordinator.wake();
     await coordinator.exclusively({ kind: 'other', activity: 'taking another id' }, async () => {
-      const { followsPrimary } = directory.identity;
       await idChange.takeNewId(`${url} says: ${message}`);
-      await upstreamAddress.set(url, followsPrimary);
+      await upstreamAddress.set(url);
       if (role.state === 'following') upstream.start(url, generation.engine!);
     });
   }

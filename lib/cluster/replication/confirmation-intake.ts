@@ -111,7 +111,8 @@ export class ConfirmationIntake {
       });
     }
     if (confirmation.isReady) stream.clockAheadMs = confirmation.clockAheadMs ?? 0;
-    membership.noteConfirmation();
+    // A read replica has no vote, so it may still follow a primary that the members have replaced.
+    if (follower.isReadReplica !== true) membership.noteConfirmation();
     leases.noteConfirmation(follower.nodeId, stream, confirmation);
   }
 }

@@ -8,6 +8,7 @@ import { type Transport, readBody } from '../../env/network/transport.ts';
 import { ConfirmationEncoder } from './confirmation.ts';
 import type { Confirmation } from '../membership/follower.ts';
 import type { MemberList } from '../membership/member-list.ts';
+import type { StreamRole } from '../membership/replica-role.ts';
 import type { LongLeases } from '../read-leases/long-leases.ts';
 import {
   RELEASE_REQUEST,
@@ -29,6 +30,8 @@ export interface ConfirmationSenderOptions {
   readonly clock: Clock;
   readonly upstreamUrl: string;
   readonly sink: LogSink;
+  /** Absent if the follower is not a node. */
+  readonly replicaRole?: StreamRole;
   /** This node's copy of the member list, which the upstream sends. Absent if this node keeps no copy. */
   readonly members?: Pick<MemberList, 'isSaved'>;
   /** Returns the result of the last integrity check of this node's SQLite table. */
@@ -48,7 +51,7 @@ export class ConfirmationSender {
   /** How many versions of the cluster's member list this replica has received on this connection. */
   listCount = 0;
   readonly #lease: HeldLease;
-  /** True if this replica streams directly from the primary, and the primary grants read leases. */
+  /** True if this replica is a member that streams directly from the primary, and the primary grants read leases. */
   #canRequestLease = false;
   /**
    * The primary's latest report of the LSN that all lease holders have applied. It is Infinity before this
@@ -72,7 +75,8 @@ export class ConfirmationSender {
 
   noteHeartbeat({ keepsStep = false, path, sentMs }: HeartbeatFrame): void {
     if (sentMs !== undefined) this.#echoOffsetMs = sentMs - this.#options.clock.monotonicMs();
-    const canRequestLease = keepsStep && path.length === 1;
+    const canRequestLease =
+      keepsStep && path.length === 1 && this.#options.replicaRole?.isReadReplica !== true;
     if (canRequestLease && !this.#canRequestLease) this.#notifier.notify();
     this.#canRequestLease = canRequestLease;
   }

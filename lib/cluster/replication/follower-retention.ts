@@ -25,19 +25,19 @@ export class FollowerRetention implements LogRetainer {
   get neededAfterLsn(): number | null {
     const { wal, followers, membership, primaryNeededAfterLsn } = this.#options;
     const primaryLsn = primaryNeededAfterLsn();
-    if (primaryLsn === undefined) {
-      // Keep the whole log for a member that has not connected since this node started, because its position
-      // is unknown.
-      return lowestLsn(
-        membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
-      );
-    }
-    // The cluster's members need the log after `primaryLsn`. This replica may also have followers that are
-    // not members, so keep what they need too. Include disconnected followers, which may be busy loading a
-    // snapshot.
-    const own = followers.all.filter(
+    // Include disconnected followers, which may be busy loading a snapshot.
+    const outsiders = followers.all.filter(
       ({ nodeId, hasConfirmed }) => hasConfirmed && !membership.isMember(nodeId),
     );
-    return lowestLsn([primaryLsn, ...own.map(({ durableLsn }) => durableLsn)]);
+    if (primaryLsn === undefined) {
+      return lowestLsn([
+        // Keep the whole log for a member that has not connected since this node started, because its
+        // position is unknown.
+        ...membership.others.map(({ nodeId }) => followers.get(nodeId)?.durableLsn ?? wal.start.lsn),
+        ...outsiders.filter(({ isReadReplica }) => isReadReplica).map(({ durableLsn }) => durableLsn),
+      ]);
+    }
+    // The primary's followers need the log after `primaryLsn`, and this replica may have its own.
+    return lowestLsn([primaryLsn, ...outsiders.map(({ durableLsn }) => durableLsn)]);
   }
 }

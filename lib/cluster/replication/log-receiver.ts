@@ -17,7 +17,12 @@ import { LEASE_RENEWAL_MS } from '../read-leases/step-lease.ts';
 import type { ControlFrame, HeartbeatFrame, HelloFrame } from './stream-protocol.ts';
 import { SilenceTimer } from './silence-timer.ts';
 import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';
-import { NEVER_TAKES_OVER_HEADERS, TAKES_EARLY_HEADERS, VERSION_HEADER } from './wal-request.ts';
+import {
+  NEVER_TAKES_OVER_HEADERS,
+  READ_REPLICA_HEADERS,
+  TAKES_EARLY_HEADERS,
+  VERSION_HEADER,
+} from './wal-request.ts';
 
 export interface LogReceiverOptions extends StreamSessionOptions {
   readonly random: Random;
@@ -34,7 +39,7 @@ export interface LogReceiverOptions extends StreamSessionOptions {
   readonly onHeartbeat?: (heartbeat: HeartbeatFrame) => void;
   readonly onGrant?: () => void;
   /**
-   * Returns true if this cluster's primary has answered at the upstream URL before. In that case, an answer
+   * Returns true if the upstream URL is known to belong to this cluster. In that case, an answer
    * from another cluster at that URL counts as a temporary outage, and the receiver keeps retrying.
    */
   readonly isProven?: () => boolean;
@@ -89,6 +94,9 @@ const NEVER_STEADY_HINT = ': it is cut off, or a proxy in between buffers its an
  */
 const GRANTS_SILENT_MS = 1_100;
 
+/** Ends a stream on which this node has not stated its new role. */
+class RoleChange extends Error {}
+
 export class LogReceiver {
   readonly #options: LogReceiverOptions;
   readonly #stopping = new AbortController();
@@ -107,6 +115,10 @@ export class LogReceiver {
   #lastError: string | undefined;
   #isReplaced = false;
   #upstreamNodeId: string | undefined;
+  /** The upstream's latest member list. */
+  #members: readonly Member[] = [];
+  /** True if this node has connected as a read replica. */
+  #isReadReplica = false;
   /**
    * The monotonic time at which the upstream node began to refuse this node because its id is already in use.
    */
@@ -221,6 +233,7 @@ export class LogReceiver {
         await this.#followOnce();
       } catch (error) {
         if (this.#stopping.signal.aborted) return;
+        if (error instanceof RoleChange) continue;
         if (error instanceof SinkFailure) return this.#options.onFailed(error.cause);
         if (isFailedAssertion(error)) return this.#options.onFailed(error);
         // A replica within a program has no status or messages that anyone reads, and would serve old values.
@@ -276,6 +289,7 @@ export class LogReceiver {
         ),
       );
     });
+    this.#isReadReplica = this.#options.replicaRole?.isReadReplica === true;
     try {
       const response = await transport.request(upstreamUrl, {
         method: 'GET',
@@ -284,6 +298,7 @@ export class LogReceiver {
           ...OWN_LEVEL_HEADERS,
           ...(this.#options.version !== undefined && { [VERSION_HEADER]: this.#options.version }),
           ...(this.#options.neverTakesOver === true && NEVER_TAKES_OVER_HEADERS),
+          ...(this.#isReadReplica && READ_REPLICA_HEADERS),
           ...(this.#options.sink.takesEarly === true && TAKES_EARLY_HEADERS),
         },
         signal: connection.signal,
@@ -326,7 +341,9 @@ export class LogReceiver {
     parameters.set('cluster', clusterId);
     parameters.set('node', nodeId);
     parameters.set('name', nodeName);
-    parameters.set('advertise', advertiseUrl);
+    // Release 2.0 ignores the stated role, but enrolls no follower that lacks a URL. That also holds if the
+    // upstream is promoted while this stream is open.
+    if (!this.#isReadReplica) parameters.set('advertise', advertiseUrl);
     return `/wal?${parameters.toString()}`;
   }
 
@@ -349,7 +366,7 @@ export class LogReceiver {
   }
 
   #handleControl(control: ControlFrame): void {
-    const { nodeId, onMembers, logger, upstreamUrl, clusterId } = this.#options;
+    const { nodeId, logger, upstreamUrl, clusterId } = this.#options;
     switch (control.kind) {
       case 'hello':
         if (control.clusterId !== clusterId) {
@@ -359,6 +376,7 @@ export class LogReceiver {
           );
         }
         refuseOutdatedUpstream(control);
+        this.#refuseMembership(control.members);
         this.#isConnected = true;
         this.#duplicateSinceMs = undefined;
         this.#lastError = undefined;
@@ -369,13 +387,13 @@ export class LogReceiver {
           upstreamName: control.nodeName,
           afterLsn: this.#options.sink.end.lsn,
         });
-        onMembers(this.#withReachableUpstream(control.members));
-        return;
+        return this.#noteMembers(control.members);
       case 'heartbeat':
         if (control.path.includes(nodeId)) {
           throw new ShiplogError('peer-protocol', `${upstreamUrl} gets its log from this node: a circle`);
         }
         refuseOutOfReach(control.epoch, this.#options.sink);
+        this.#settleRole(control.path);
         // Count the heartbeat as a sign that the primary is alive only if both of these hold:
         // - It came from a primary. Only such a heartbeat has a non-empty `path` (the nodes it has passed).
         // - It differs from the previous one. A replica that relays heartbeats keeps repeating the last one
@@ -391,7 +409,8 @@ export class LogReceiver {
         this.#noteProgress();
         return;
       case 'members':
-        return onMembers(this.#withReachableUpstream(control.members));
+        this.#refuseMembership(control.members);
+        return this.#noteMembers(control.members);
       case 'end':
         throw new ShiplogError('stopping', `${upstreamUrl} ended the stream: ${control.reason}`);
       case 'everywhere':
@@ -405,6 +424,30 @@ export class LogReceiver {
       case 'salt':
         return;
     }
+  }
+
+  /** The cluster relies on a member for its writes and votes, so only an operator may end a membership. */
+  #refuseMembership(members: readonly Member[]): void {
+    const { nodeId, nodeName } = this.#options;
+    if (!this.#isReadReplica || members.every((member) => member.nodeId !== nodeId)) return;
+    throw new ShiplogError(
+      'bad-config',
+      `${nodeName} can't be a read replica while it is a member: run shiplog forget ${nodeName}, ` +
+        'or set readReplica to false',
+    );
+  }
+
+  #noteMembers(members: readonly Member[]): void {
+    this.#members = members;
+    this.#settleRole([]);
+    this.#options.onMembers(this.#withReachableUpstream(members));
+  }
+
+  /** A new read replica reconnects at once, or its upstream would enroll it when it becomes the primary. */
+  #settleRole(path: readonly string[]): void {
+    const { replicaRole } = this.#options;
+    replicaRole?.settle(this.#members, path);
+    if (replicaRole?.isReadReplica === true && !this.#isReadReplica) throw new RoleChange();
   }
 
   /** True if the primary is alive and this node has applied everything up to the primary's last heartbeat. */

@@ -1,14 +1,14 @@
 /** Records which node a replica follows, in memory and in the data directory. */
 import { isDiskFull } from '../../base/errors.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { FullDiskPolicy } from '../full-disk-policy.ts';
-import type { HeartbeatFrame } from './stream-protocol.ts';
+import type { ReplicaRoleName } from '../../storage/directory/identity.ts';
+import type { ReplicaRole } from '../membership/replica-role.ts';
 
 export interface UpstreamAddressOptions {
   /** The configured value of the option `follow`: the URL of the node to replicate from. */
   readonly follow: string | undefined;
   readonly directory: DataDirectory;
-  readonly fullDisk: FullDiskPolicy;
+  readonly replicaRole: Pick<ReplicaRole, 'atStart' | 'isReadReplica'>;
 }
 
 export class UpstreamAddress {
@@ -24,15 +24,24 @@ export class UpstreamAddress {
     return this.#url;
   }
 
+  /** Like `set`, for a node that is starting. Its configuration may give it another role. */
+  begin(upstreamUrl: string): Promise<void> {
+    return this.#save(upstreamUrl, this.#options.replicaRole.atStart(upstreamUrl));
+  }
+
   /**
-   * Makes this node a replica of `upstreamUrl`. The role and the URL are saved, so they survive a restart.
-   * This method does not open the log stream.
+   * Makes this node a replica of `upstreamUrl`: a read replica stays one, and any other node is a member. The
+   * role and the URL are saved, so they survive a restart. This method does not open the log stream.
    */
-  async set(upstreamUrl: string, followsPrimary: boolean): Promise<void> {
+  set(upstreamUrl: string): Promise<void> {
+    return this.#save(upstreamUrl, this.#options.replicaRole.isReadReplica ? 'read-replica' : 'member');
+  }
+
+  async #save(upstreamUrl: string, replicaRole: ReplicaRoleName): Promise<void> {
     const { directory, follow } = this.#options;
     const change = {
       kind: 'following',
-      upstream: { upstreamUrl, configuredFollow: follow ?? null, followsPrimary },
+      upstream: { upstreamUrl, configuredFollow: follow ?? null, replicaRole },
     } as const;
     // Save the URL before using it, so that this node follows the same upstream after a restart. Ignore a
     // full disk if node.json already holds the values in `change`. Any other failure is thrown, and the
@@ -46,24 +55,5 @@ export class UpstreamAddress {
   /** Forgets the upstream, in memory only, when this node becomes the primary. */
   clear(): void {
     this.#url = null;
-  }
-
-  /**
-   * If a heartbeat came straight from the primary, records that this replica follows the primary. `path`
-   * lists the nodes that the heartbeat has passed through, so one entry means that no replica relayed it.
-   */
-  noteHeartbeat({ path }: HeartbeatFrame): void {
-    if (path.length === 1) this.trackPrimary();
-  }
-
-  /**
-   * Makes this replica follow whichever node is the primary, so that it switches upstream after a failover.
-   */
-  trackPrimary(): void {
-    const { directory, fullDisk } = this.#options;
-    if (directory.identity.followsPrimary) return;
-    fullDisk.trySaveInBackground('note what the upstream is', () =>
-      directory.changeIdentity({ kind: 'note', facts: { followsPrimary: true } }),
-    );
   }
 }

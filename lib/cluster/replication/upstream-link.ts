@@ -8,6 +8,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { LogReceiver, type ReceiverStatus } from './log-receiver.ts';
 import type { LogSink } from './log-sink.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
+import type { ReplicaRole } from '../membership/replica-role.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
@@ -32,8 +33,7 @@ export interface UpstreamLinkOptions {
   readonly members: MemberList;
   /** This is present if the node has an arbiter. */
   readonly longLeases?: LongLeases | undefined;
-  /** Returns true if the node that this replica follows is known to be, or to have been, the primary. */
-  readonly followsPrimary: () => boolean;
+  readonly replicaRole: ReplicaRole;
   readonly listener: () => UpstreamListener;
   readonly onMinAppliedLsn: () => void;
   readonly onFailed: (error: unknown) => void;
@@ -70,7 +70,7 @@ export class UpstreamLink {
   /** Opens a stream from `url`, unless a stream is already open or connecting. */
   start(url: string, engine: Engine): void {
     if (this.#receiver !== undefined) return;
-    const { node, nodeId, members, followsPrimary, listener, onFailed } = this.#options;
+    const { node, nodeId, members, replicaRole, listener, onFailed } = this.#options;
     const { environment, logger, metrics, name, advertiseUrl } = node;
     this.#receiver = new LogReceiver({
       ...environment,
@@ -101,7 +101,8 @@ export class UpstreamLink {
         engine.tableHealth.notePrimary(heartbeat);
         this.#onHeartbeat(heartbeat);
       },
-      isProven: followsPrimary,
+      replicaRole,
+      isProven: () => !replicaRole.isUndecided,
       onRefused: (error) => {
         this.#receiver = undefined;
         listener().onRefused(error);
@@ -125,6 +126,7 @@ export class UpstreamLink {
 
   #sinkOf(engine: Engine): LogSink {
     const { arbiter, streamEarly = true, neverTakesOver = false } = this.#options.node;
+    const { replicaRole } = this.#options;
     return {
       get end() {
         return engine.wal.end;
@@ -136,7 +138,9 @@ export class UpstreamLink {
         return engine.table.visible.lsn;
       },
       isReady: true,
-      takesEarly: arbiter !== undefined && streamEarly && !neverTakesOver,
+      get takesEarly() {
+        return arbiter !== undefined && streamEarly && !neverTakesOver && !replicaRole.isReadReplica;
+      },
       get isAwaited() {
         return engine.table.visible.waiterCount > 0;
       },
@@ -158,8 +162,8 @@ export class UpstreamLink {
 
   #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
-    this.#firstLeaseDueMs ??=
-      heartbeat.path.length === 1 ? this.#nowMs() + FIRST_LEASE_MS_MAX : Number.NEGATIVE_INFINITY;
+    const mayGetLease = heartbeat.path.length === 1 && !this.#options.replicaRole.isReadReplica;
+    this.#firstLeaseDueMs ??= mayGetLease ? this.#nowMs() + FIRST_LEASE_MS_MAX : Number.NEGATIVE_INFINITY;
     if (heartbeat.path.length === 1) this.#primaryHeartbeatMs = this.#nowMs();
     if (heartbeat.path.length === 1) this.notePrimaryAlive();
     this.#noteHeld(heartbeat.heldLsn);

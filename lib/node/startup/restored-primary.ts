@@ -45,7 +45,7 @@ export interface RestoredPrimaryOptions {
   readonly members: MemberList;
   readonly role: Role;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'untilIdle' | 'close'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'set'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'begin'>;
   readonly idChange: NodeIdChange;
   readonly coordinator: Pick<PromotionCoordinator, 'peers' | 'exclusivelySoon'>;
 }
@@ -236,7 +236,7 @@ export class RestoredPrimary {
     const reason = `${node.follow}, which follow names, was restored from the same backup`;
     await this.#options.generation.close(reason);
     await this.#options.idChange.takeNewId(reason);
-    await this.#options.upstreamAddress.set(node.follow!, false);
+    await this.#options.upstreamAddress.begin(node.follow!);
     await directory.dropCurrent();
     await members.remove(formerNodeId);
   }

@@ -172,10 +172,11 @@ export class DataDirectory {
 
   /**
    * Turns a copied directory into a new replica that keeps the data. It needs a new id, because the original
-   * still uses the old one.
+   * still uses the old one. The copy of a read replica is one too.
    */
   async beginAs(nodeId: string): Promise<void> {
-    await this.#setIdentity({ ...BLANK, role: 'replica', nodeId });
+    const replicaRole = this.identity.replicaRole === 'read-replica' ? 'read-replica' : 'undecided';
+    await this.#setIdentity({ ...BLANK, role: 'replica', replicaRole, nodeId });
   }
 
   get current(): Current | undefined {
@@ -402,6 +403,7 @@ const STORED_IDENTITY = v.object({
   upstreamUrl: TEXT_OR_NULL,
   configuredFollow: TEXT_OR_NULL,
   followsPrimary: v.fallback(v.boolean(), false),
+  replicaRole: v.fallback(v.optional(v.picklist(['member', 'read-replica', 'undecided'])), undefined),
   installedUnder: OPTIONAL_TEXT,
   lockMark: OPTIONAL_TEXT,
   copiedMs: v.fallback(v.optional(v.number()), undefined),

@@ -18,7 +18,7 @@ async function withData(disk = new MemoryDisk({ seed: 1 })): Promise<MemoryDisk>
   const directory = await open(disk);
   await directory.changeIdentity({
     kind: 'following',
-    upstream: { upstreamUrl: 'http://primary', configuredFollow: null, followsPrimary: false },
+    upstream: { upstreamUrl: 'http://primary', configuredFollow: null, replicaRole: 'undecided' },
   });
   const generation = await directory.newGeneration();
   disk.place(generation.databasePath, Buffer.from('a database'));
@@ -42,7 +42,7 @@ describe('DataDirectory', () => {
       role: 'replica',
       upstreamUrl: 'http://primary',
       configuredFollow: null,
-      followsPrimary: false,
+      replicaRole: 'undecided',
       reignEpochId: null,
       fence: null,
     });
