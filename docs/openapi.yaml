@@ -1730,6 +1730,7 @@ components:
         nodeId: { type: string }
         version: { type: string, description: The node's release. }
         role: { type: string, enum: [primary, replica] }
+        readReplica: { type: boolean, description: It is true for a replica that is no member and never takes over. Other nodes leave it out. }
         url: { type: string }
         clusterId: { type: [string, 'null'] }
         positions: { $ref: '#/components/schemas/Positions' }

@@ -86,7 +86,8 @@ function headlineOf(status: ShownStatus): string {
 }
 
 function nameOf({ name, url, isOwn }: MemberRow): Node | string {
-  return isOwn ? `${name} (here)` : element('a', { href: url }, name);
+  if (isOwn) return `${name} (here)`;
+  return url === '' ? name : element('a', { href: url }, name);
 }
 
 /**

@@ -100,9 +100,11 @@ function primaryHealth(report: Report): Verdict {
 function readiness(report: Report, ctx: HttpContext): Verdict {
   const { lagMsMax, mustBeInStep } = demandsOf(ctx);
   const verdict = report.readiness(lagMsMax);
-  return verdict.ok && mustBeInStep && !report.status().inStep
-    ? { ok: false, reason: 'this replica is not in step' }
-    : verdict;
+  if (!verdict.ok || !mustBeInStep) return verdict;
+  const { inStep, readReplica, upstream } = report.status();
+  // A read replica is never in step. It serves current reads for as long as it replicates.
+  const isCurrent = readReplica === true ? upstream?.connected === true : inStep;
+  return isCurrent ? verdict : { ok: false, reason: 'this replica is not in step' };
 }
 
 function roleVerdict(report: Report, wanted: NodeRole, verdict: Verdict): Verdict {

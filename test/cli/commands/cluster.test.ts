@@ -37,7 +37,9 @@ describe('cluster', () => {
       expect(nodes[0]).to.include({ follow: undefined, dataDirectory: '/d/primary' });
       expect(nodes[3]).to.include({ follow: 'http://127.0.0.1:4455', url: 'http://127.0.0.1:4488' });
       expect(serveFlags(nodes[0]).join(' ')).to.not.include('--follow');
-      expect(serveFlags(nodes[1]!).join(' ')).to.include('--follow http://127.0.0.1:4455');
+      expect(serveFlags(nodes[1]!).join(' ')).to.include(
+        '--follow http://127.0.0.1:4455 --read-replica false',
+      );
     });
 
     it('gives all nodes one arbiter beside their data, but only with automatic failover', () => {

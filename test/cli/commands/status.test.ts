@@ -278,6 +278,24 @@ describe('status', () => {
     );
   });
 
+  it('shows a read replica, and warns if the primary has no other member', async () => {
+    const own = { nodeId: 'p', name: 'p', url: 'http://p:1', isSettled: true };
+    const second = { nodeId: 'm', name: 'm', url: 'http://m:1', isSettled: true };
+    const followers = [{ nodeId: 'far', name: 'far', connected: true, readReplica: true }];
+    const primaryOf = (...members: object[]): Promise<string> =>
+      start(tableRoute({ name: 'p', status: { nodeId: 'p', members, followers } }));
+    const status = { ...FOLLOWING, nodeId: 'far', readReplica: true, upstream: upstream(0) };
+    const far = await start(tableRoute({ name: 'far', status }));
+
+    await run(await primaryOf(own, second), far);
+    expect(rows().find(([name]) => name === 'far')![1]).to.equal('read-replica');
+    expect(context.said.stderr).to.equal('');
+    await run(await primaryOf(own), far);
+    expect(context.said.stderr).to.include(
+      'p has only read replicas (far), so no write waits for a second copy',
+    );
+  });
+
   it('quotes the arguments of the commands that it suggests', async () => {
     const status = { salvage: ['left.jsonl'], dataDirectory: '/Application Support/$shop' };
     await run(await start(tableRoute({ name: 'p', status })));
