@@ -995,7 +995,7 @@ components:
     step:
       name: step
       in: query
-      description: The check passes only if the node is in step.
+      description: The check passes only if the node is in step, or is a read replica that is connected to its upstream.
       schema: { type: boolean }
     ifMatch:
       name: If-Match

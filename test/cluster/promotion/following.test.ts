@@ -180,11 +180,13 @@ describe('a replica', () => {
     await d.start();
     await cluster.clock.advance(30_000);
     expect(upstreamOf(d)).to.equal(b.url);
-    // Once its upstream was the primary it is a member, and follows the primary from then on.
+    // That also holds after its upstream has been the primary.
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.advance(2_000);
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
-    await cluster.clock.untilTrue(() => upstreamOf(d) === c.url);
+    await cluster.clock.advance(30_000);
+    await untilEqual(cluster, a, b, c, d);
+    expect(upstreamOf(d)).to.equal(b.url);
     await cluster.stopAll();
   });
 
@@ -214,7 +216,7 @@ describe('a replica', () => {
     await cluster.stopAll();
   });
 
-  it('that is configured to follow another replica becomes a member if that replica is briefly the primary, and then follows the primary', async () => {
+  it('that is configured to follow another replica becomes no member if that replica is briefly the primary', async () => {
     const { cluster, a, b, c } = await threeNodes();
     const d = cluster.machine('d', { follow: b.url });
     await d.start();
@@ -229,10 +231,9 @@ describe('a replica', () => {
     );
     expect(d.node.report.status().members.map(({ name }) => name)).not.to.include('d');
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
-    await cluster.clock.untilTrue(() => upstreamOf(d) === c.url);
-    await cluster.clock.untilTrue(
-      () => c.node.report.status().members.filter(({ isSettled }) => isSettled === true).length === 4,
-    );
+    await cluster.clock.advance(30_000);
+    expect(upstreamOf(d)).to.equal(b.url);
+    expect(c.node.report.status().members.map(({ name }) => name)).to.have.members(['a', 'b', 'c']);
     expect(
       await cluster.clock.until(
         executeSingle(
@@ -242,7 +243,7 @@ describe('a replica', () => {
           { ack: 'all', timeoutMs: 5_000 },
         ),
       ),
-    ).to.include({ ack: 3 });
+    ).to.include({ ack: 2 });
     await cluster.stopAll();
   });
 

@@ -145,6 +145,20 @@ describe('the routes for people, monitors and load balancers', () => {
     }
   });
 
+  it('accept a read replica with ?step while it is connected to its upstream', async () => {
+    const upstream = {
+      url: 'http://p:1',
+      primaryPosition: null,
+      lagOperations: 0,
+      lagMs: 0,
+      lastError: null,
+    };
+    for (const connected of [true, false]) {
+      showStatus({ role: 'replica', readReplica: true, inStep: false, upstream: { ...upstream, connected } });
+      expect((await server.fetch('/replica?step')).status).to.equal(connected ? 200 : 503);
+    }
+  });
+
   it('answer 404 where there is nothing', async () => {
     for (const path of [
       '/nothing',
