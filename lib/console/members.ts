@@ -1,6 +1,7 @@
 /** Derives the members table from one node's status. Only the primary knows the lag of other replicas. */
-import type { MemberStatus } from '../protocol/status-document.ts';
-import type { ShownStatus } from './access.ts';
+import type { LimitedStatus, MemberStatus, NodeStatus } from '../protocol/status-document.ts';
+
+type ShownStatus = NodeStatus | LimitedStatus;
 
 export interface MemberRow extends Pick<MemberStatus, 'name' | 'url'>, Lag {
   readonly isOwn: boolean;

@@ -122,8 +122,9 @@ export class PrimarySearch {
     // from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
-    if (state === 'following' && !this.#facts.peerState().isFollowing)
+    if (state === 'following' && !this.#facts.peerState().isFollowing) {
       await this.#followWithoutPrimary(asked);
+    }
   }
 
   /** A read replica may find the log at another member. Any other node keeps trying its upstream. */

@@ -16,6 +16,7 @@ const { values } = parseArgs({
     host: { type: 'string' },
     port: { type: 'string' },
     follow: { type: 'string' },
+    'read-replica': { type: 'string' },
     arbiter: { type: 'string' },
     archive: { type: 'string' },
     'log-format': { type: 'string' },
