@@ -8,6 +8,7 @@ import { allowedNetworksOf, allowsSameNetworks } from '../../tools/installer/all
 import {
   type ClusterDescription,
   machinesOf,
+  membersOf,
   readDescription,
 } from '../../tools/installer/cluster-description.ts';
 import { ClusterFolder, type FolderOptions } from '../../tools/installer/cluster-folder.ts';
@@ -163,13 +164,18 @@ export async function addMachines(
   context: CommandContext,
   options: FolderOptions,
   machineTexts: readonly string[],
-  flags: Pick<NewClusterFlags, 'manualFailover'>,
+  flags: Pick<NewClusterFlags, 'manualFailover'> & { readonly readReplica?: boolean },
 ): Promise<void> {
   const { terminal, environment } = context;
   const { directory } = options;
   const before = await readDescription(environment.disk, directory);
-  const added = parseNodes(machineTexts, machinesOf(before));
-  const cluster = { ...before, nodes: [...before.nodes, ...added] };
+  const isReadReplica = flags.readReplica;
+  const added = parseNodes(machineTexts, machinesOf(before)).map((node) => ({ ...node, isReadReplica }));
+  const nodes = [...before.nodes, ...added];
+  const cluster = {
+    ...before,
+    nodes: [...membersOf({ nodes }), ...nodes.filter((node) => node.isReadReplica)],
+  };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, added);
   checkArbiter(before, cluster, flags);
@@ -179,7 +185,7 @@ export async function addMachines(
   terminal.note(
     `New nodes get the tokens in ${join(directory, 'shared/tokens')}, which must be the cluster's.`,
   );
-  for (const node of before.nodes) {
+  for (const node of isReadReplica === true ? [] : before.nodes) {
     if (updated.includes(node)) terminal.success(`added the new peers to ${join(directory, node.name)}`);
     else terminal.warn(`${node.name} has no folder here. Add the new URLs to \`peers\` on its machine.`);
   }
@@ -299,8 +305,8 @@ function checkArbiter(
     if (manualFailover !== true) return;
     throw new ShiplogError('bad-flag', 'this cluster has an arbiter: leave out --manual-failover');
   }
-  const hadReplica = before !== undefined && (before.nodes.length > 1 || before.isFounded === true);
-  if (nodes.length === 1 || hadReplica || manualFailover === true) return;
+  const hadReplica = before !== undefined && (membersOf(before).length > 1 || before.isFounded === true);
+  if (membersOf({ nodes }).length === 1 || hadReplica || manualFailover === true) return;
   const advice = before === undefined ? 'name an arbiter with --bucket, --witness or --arbiter, or ' : '';
   throw new ShiplogError(
     'bad-flag',

@@ -20,6 +20,7 @@ export interface InitFlags extends NewClusterFlags, RestoreFlags {
   readonly listen?: string;
   readonly at?: MomentArgument;
   readonly force?: boolean;
+  readonly readReplica?: boolean;
   readonly scope?: Scope;
   readonly prefix?: readonly string[];
   readonly quota?: number;

@@ -42,7 +42,12 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
       description:
         'Writes an installation directory for each new node. Write each machine as [NAME=]HOST[:PORT].',
       example: "add 10.0.0.3 'berlin=[fd00::4]:5000'",
-      options: [daysOption(), listenOption(), manualFailoverOption()],
+      options: [
+        daysOption(),
+        listenOption(),
+        manualFailoverOption(),
+        new Option('--read-replica', 'add read replicas, which delay no write and never take over'),
+      ],
       run: (machines, flags) => addMachines(context, folderOf(flags), machines, flags),
     },
     {

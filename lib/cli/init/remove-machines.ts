@@ -6,6 +6,7 @@ import type { CommandContext } from '../command-context.ts';
 import {
   type ClusterDescription,
   machinesOf,
+  membersOf,
   readDescription,
 } from '../../tools/installer/cluster-description.ts';
 import { FolderEditor, type FolderPlace } from '../../tools/installer/folder-editor.ts';
@@ -31,7 +32,7 @@ export async function removeMachines(
 
   for (const { name } of removed) terminal.success(`removed ${name} from ${place.directory}`);
   terminal.note('From now on, a node without data only joins this cluster, and never creates one.');
-  if (cluster.nodes.length === 1) terminal.warn('One node is left. Give it a replica with `init add`.');
+  if (membersOf(cluster).length === 1) terminal.warn('One node is left. Give it a replica with `init add`.');
   suggestForgetting(context, place.directory, cluster, removed);
   const changed = allowsSameNetworks(before, cluster) ? cluster.nodes : machinesOf(cluster);
   suggestInstalling(context, place.directory, cluster, changed);
@@ -49,7 +50,7 @@ function without(cluster: ClusterDescription, removed: readonly Machine[]): Clus
     );
   }
   const nodes = cluster.nodes.filter((node) => !removed.includes(node));
-  if (nodes.length === 0) {
+  if (membersOf({ nodes }).length === 0) {
     throw new ShiplogError(
       'bad-flag',
       'no node would be left: first add one with `init add`, or use `init restore` if all are lost',
@@ -70,8 +71,12 @@ function suggestForgetting(
     terminal.note('\nIf you have removed the primary, promote another node:');
     terminal.write(`${adminCommand(directory, ['promote', url])}\n`);
   }
-  for (const { name, host } of removed) {
+  for (const { name, host, isReadReplica } of removed) {
     const disable = commandLine(['systemctl', 'disable', '--now', `shiplog@${name}`], {});
+    if (isReadReplica === true) {
+      terminal.note(`\nIf ${host} still runs or comes back, run \`${disable}\` there.`);
+      continue;
+    }
     terminal.note(
       `\nIf ${host} still runs or comes back, run \`${disable}\` there. Let the cluster forget it:`,
     );

@@ -8,7 +8,7 @@ import { readConfigFile } from '../../config/config-file.ts';
 import { MACHINE_NAME, type Machine, parseHost } from './machine.ts';
 
 export interface ClusterDescription {
-  /** The first node creates the cluster, unless `isFounded` is set. */
+  /** The first node creates the cluster, unless `isFounded` is set. Read replicas come last. */
   readonly nodes: readonly Machine[];
   /** The removal of a node sets this, and only a restore clears it. */
   readonly isFounded?: boolean | undefined;
@@ -31,7 +31,12 @@ const HOST = v.pipe(
   v.string(),
   v.check((host) => parseHost(host) === host),
 );
-const MACHINE = v.object({ name: v.pipe(v.string(), v.regex(MACHINE_NAME)), host: HOST, port: WHOLE_NUMBER });
+const MACHINE = v.object({
+  name: v.pipe(v.string(), v.regex(MACHINE_NAME)),
+  host: HOST,
+  port: WHOLE_NUMBER,
+  isReadReplica: v.optional(v.boolean()),
+});
 const DESCRIPTION = v.object({
   nodes: v.pipe(v.array(MACHINE), v.nonEmpty()),
   isFounded: v.optional(v.boolean()),
@@ -56,6 +61,11 @@ export async function readDescription(disk: Disk, directory: string): Promise<Cl
   const description = validated(DESCRIPTION, parseJson(await readConfigFile(disk, path)));
   if (description !== undefined) return description;
   throw new ShiplogError('bad-config', `${path} is damaged, expected it as \`shiplog init\` wrote it`);
+}
+
+/** Returns the nodes except the read replicas. Only these are `peers`: the first start waits for every peer. */
+export function membersOf({ nodes }: Pick<ClusterDescription, 'nodes'>): Machine[] {
+  return nodes.filter(({ isReadReplica }) => isReadReplica !== true);
 }
 
 /** Returns the nodes and the witness. */

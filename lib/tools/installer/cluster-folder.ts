@@ -22,7 +22,7 @@ import { formatToken, newToken, readTokens } from '../../config/token-file.ts';
 import { checkKeysAgree } from './archive-key-copies.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { CertificateAuthority, newPrivateKey } from './certificate-authority.ts';
-import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
+import { type ClusterDescription, DESCRIPTION_FILE, machinesOf, membersOf } from './cluster-description.ts';
 import { DROP_IN_FILE, FolderEditor, type FolderPlace } from './folder-editor.ts';
 import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machine-settings.ts';
 import { type Machine, isAddress } from './machine.ts';
@@ -92,7 +92,7 @@ export class ClusterFolder {
 
   /**
    * Writes the folders of the nodes that are new in `cluster`, and the others' `peers`.
-   * @returns the other nodes, except those whose folders are gone.
+   * @returns the nodes whose `peers` have changed.
    * @throws ShiplogError `bad-flag` if one of them exists.
    */
   async add(before: ClusterDescription, cluster: ClusterDescription): Promise<readonly Machine[]> {
@@ -108,7 +108,8 @@ export class ClusterFolder {
     }
     await checkKeysAgree(this.#editor, before.nodes);
     const shared = await this.#readSharedFiles(cluster);
-    const updated = await rewritePeers(this.#editor, before, cluster);
+    const hasNewPeers = membersOf({ nodes: added }).length > 0;
+    const updated = hasNewPeers ? await rewritePeers(this.#editor, before, cluster) : [];
     for (const machine of added) await this.#createMachine(cluster, machine, shared);
     await this.#editor.listMachines(cluster);
     return updated;
@@ -270,7 +271,8 @@ export class ClusterFolder {
 
   #configurationOf(facts: MachineFacts): Record<string, unknown> {
     const { listenAddress, restore } = this.#options;
-    return { ...configurationOf(facts, listenAddress), ...(!isWitness(facts) && { restore }) };
+    const mayRestore = !isWitness(facts) && facts.machine.isReadReplica !== true;
+    return { ...configurationOf(facts, listenAddress), ...(mayRestore && { restore }) };
   }
 
   /** Returns a machine's new configuration, with the options that the operator has changed in its old one. */

@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import type { OptionName } from '../../config/schema.ts';
 import { allowedNetworksOf } from './allowed-networks.ts';
-import type { ClusterDescription } from './cluster-description.ts';
+import { type ClusterDescription, membersOf } from './cluster-description.ts';
 import { type Machine, isAddress, urlOfMachine } from './machine.ts';
 import { SHARED_FILES } from './shared-files.ts';
 import { isBucketUrl, needsBucketKey } from './store-urls.ts';
@@ -53,9 +53,11 @@ export function isWitness({ cluster, machine }: Pick<MachineFacts, 'cluster' | '
 
 function clusterOptions(facts: MachineFacts): Options {
   const { cluster, machine } = facts;
-  const peers = cluster.nodes.map(urlOfMachine);
+  const peers = membersOf(cluster).map(urlOfMachine);
+  const onlyJoins = cluster.isFounded === true || machine.isReadReplica === true;
   return {
-    ...(cluster.isFounded === true ? { peers } : peers.length > 1 && { peers, firstPrimary: peers[0] }),
+    ...(onlyJoins ? { peers } : peers.length > 1 && { peers, firstPrimary: peers[0] }),
+    readReplica: machine.isReadReplica,
     allowedHosts: [machine.name, ...cluster.aliases],
     ackDefault: 'step',
     archive: cluster.archive,

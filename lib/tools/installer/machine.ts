@@ -9,6 +9,7 @@ export interface Machine {
   /** A DNS name in lower case, or an IP address without brackets. */
   readonly host: string;
   readonly port: number;
+  readonly isReadReplica?: boolean | undefined;
 }
 
 /** A machine's name is also a DNS name in its certificate, so it has to be a valid label. */

@@ -1,4 +1,4 @@
-import type { ClusterDescription } from './cluster-description.ts';
+import { type ClusterDescription, membersOf } from './cluster-description.ts';
 import type { FolderEditor } from './folder-editor.ts';
 import { type Machine, urlOfMachine } from './machine.ts';
 import { jsonText } from './private-files.ts';
@@ -31,7 +31,7 @@ export async function rewritePeers(
     const isAlone = peers === undefined && follow === undefined;
     const configuration = {
       ...stored,
-      peers: [...new Set([...keptPeers, ...cluster.nodes.map(urlOfMachine)])],
+      peers: [...new Set([...keptPeers, ...membersOf(cluster).map(urlOfMachine)])],
       follow: goneUrls.has(follow) || follow === urlOfMachine(node) ? undefined : follow,
       ...(isFounded
         ? { firstPrimary: undefined, newCluster: undefined, restore: undefined }

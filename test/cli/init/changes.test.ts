@@ -118,6 +118,25 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       .and.equal(await upgrade());
   });
 
+  it('adds a read replica that only joins, and is no peer of any node', async () => {
+    await folder.init('10.0.0.1');
+    const first = folder.configuration('node1');
+    await folder.init('add', 'far=10.0.0.3', '--read-replica');
+    expect(folder.configuration('node1')).to.deep.equal(first);
+    expect(folder.configuration('far')).to.deep.include({
+      readReplica: true,
+      peers: ['https://10.0.0.1:4455'],
+    });
+    expect((await rejectionOf(folder.init('remove', 'node1'))).message).to.include('no node would be left');
+    expect((await rejectionOf(folder.init('add', '10.0.0.2'))).message).to.include('--manual-failover');
+
+    await folder.init('add', 'second=10.0.0.2', '--manual-failover');
+    const peers = ['https://10.0.0.1:4455', 'https://10.0.0.2:4455'];
+    expect(folder.configuration('second')).to.deep.include({ peers }).and.not.have.property('readReplica');
+    expect(folder.configuration('far')).to.deep.include({ peers }).and.not.have.property('firstPrimary');
+    expect((await folder.init('remove', 'far')).stdout).to.not.include('forget');
+  });
+
   it('lets a single node still create the cluster after it has got a peer', async () => {
     await folder.init('10.0.0.1');
     await folder.init('add', '10.0.0.2', '--manual-failover');
