@@ -149,6 +149,20 @@ export interface CallOptions {
   readonly timeout?: string | undefined;
 }
 
+/**
+ * How old the data of a read may be.
+ *
+ * - `current`: the read shows every write that was acknowledged before it began.
+ * - A duration such as `2s`: it shows every write that was acknowledged more than this long before it began.
+ * - `any`: a node answers from the data that it has.
+ */
+export type ReadLevel = 'current' | 'any' | (string & {});
+
+export interface ReadCallOptions extends CallOptions {
+  /** Default: the client's level. At no level does a read show older data than the client has seen. */
+  readonly read?: ReadLevel | undefined;
+}
+
 /** Options for listing keys. `limit` is the total over all pages, and `timeout` applies to each page. */
 export interface ListOptions
-  extends Omit<KeysOptions, 'delimiter' | 'values' | 'bytes' | 'min'>, CallOptions {}
+  extends Omit<KeysOptions, 'delimiter' | 'values' | 'bytes' | 'min'>, ReadCallOptions {}

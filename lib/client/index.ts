@@ -13,5 +13,6 @@ export {
 } from './errors.ts';
 export type { JsonView } from './json-view.ts';
 export type { Lock, LockOptions } from './lock.ts';
+export type { ReadFrom } from './routing/read-router.ts';
 export { comparePositions } from './session.ts';
 export type { WatchOptions } from './watch.ts';

@@ -3,6 +3,7 @@ import type {
   Change,
   Entry,
   ListOptions,
+  ReadCallOptions,
   SetOptions,
   WriteOptions,
   Written,
@@ -15,7 +16,7 @@ type UpdateOptions = Pick<SetOptions, 'ttl' | 'ack'> & CallOptions;
 
 /** The methods of `Client` that a view needs. */
 interface TextClient {
-  get(key: string, options?: CallOptions): Promise<string | undefined>;
+  get(key: string, options?: ReadCallOptions): Promise<string | undefined>;
   set(key: string, value: string, options?: SetOptions & CallOptions): Promise<Written>;
   del(key: string, options?: WriteOptions & CallOptions): Promise<boolean>;
   update(
@@ -44,7 +45,7 @@ export class JsonView<Value> {
     this.#prefix = prefix;
   }
 
-  async get(key: string, options?: CallOptions): Promise<Value | undefined> {
+  async get(key: string, options?: ReadCallOptions): Promise<Value | undefined> {
     return this.#parse(await this.#db.get(this.#prefix + key, options));
   }
 

@@ -5,7 +5,7 @@
 import { CodedError, isShiplogError } from '../base/coded-error.ts';
 import { SEES_FILLS_HEADER } from '../protocol/eviction-bound.ts';
 import { READ_HEADER } from '../protocol/read-level.ts';
-import type { CallOptions } from './call-types.ts';
+import type { CallOptions, ReadLevel } from './call-types.ts';
 import { type Call, type CallRequest, type RequestLane, resultOf } from './calls/calls.ts';
 import { sendResolution } from './calls/resolution.ts';
 import { KeyQueue } from './queues/key-queue.ts';
@@ -22,6 +22,8 @@ import { ClusterFacts, type StatusFacts } from './routing/cluster-facts.ts';
 import { ClusterIdentity } from './routing/cluster-identity.ts';
 import { NodeSelector } from './routing/node-selector.ts';
 import { parseNodeUrls } from './routing/node-urls.ts';
+import { readProbe } from './routing/read-probe.ts';
+import { type ReadFrom, ReadRouter } from './routing/read-router.ts';
 import { type ReadResponse, type RequestContext, RetriedRequest } from './routing/retried-request.ts';
 import { TokenSource } from './routing/token-source.ts';
 import { type Deadline, withDeadline } from './time/deadline.ts';
@@ -51,9 +53,19 @@ export interface NodesOptions {
    * do not see these requests. The option `fetch` overrides it.
    */
   readonly nodeSockets?: boolean | undefined;
-  /** Lets a node that can't reach the primary answer reads with old data. By default, such a read fails. */
+  /** The level of the reads and watches that name none. Default: the node's option `readDefault`. */
+  readonly read?: ReadLevel | undefined;
+  /**
+   * Which healthy nodes get the reads: the `first` in the order of the URLs, the `nearest` by round trip time, or
+   * `all` in turn. Default: `first`.
+   */
+  readonly readFrom?: ReadFrom | undefined;
+  /** Means `read: 'any'`, unless `read` is given. */
   readonly allowStale?: boolean | undefined;
-  /** Refuses answers that may be old, even from a node whose option `readDefault` allows them. */
+  /**
+   * Refuses answers that may be old, even from a node whose option `readDefault` allows them. This overrides
+   * the client's level, but not that of a call.
+   */
   readonly fresh?: boolean | undefined;
   /**
    * Makes the writes of a key take effect in the order of the calls, also if the program does not await them.
@@ -86,7 +98,8 @@ export class Nodes {
     sendResolution(resolution, (call) => this.#call(call, deadline)),
   );
   readonly #isFresh: boolean;
-  readonly #allowsStale: boolean;
+  readonly #level: ReadLevel | undefined;
+  readonly #readFrom: ReadFrom;
   readonly #seesFills: boolean;
   readonly #ordersRequests: boolean;
   readonly #abortGraceMs: number;
@@ -115,9 +128,11 @@ export class Nodes {
     this.#usesSockets =
       options.nodeSockets === true && typeof globalThis.process?.getBuiltinModule === 'function';
     this.#plainChannel = nodeHttp && !this.#hasOwnFetch ? nodeChannel(fetching) : fetching;
+    this.#readFrom = options.readFrom ?? 'first';
     this.#context = this.#contextOf(urls, options);
     this.#isFresh = fresh;
-    this.#allowsStale = options.allowStale === true && !fresh;
+    const level = options.read ?? (options.allowStale === true ? 'any' : undefined);
+    this.#level = fresh && acceptsOldData(level) ? undefined : level;
     this.#seesFills = seesFills;
     this.#ordersRequests = ordersRequests;
     this.writeOrder = (options.ordered ?? mayQueueCalls()) ? new WriteOrder() : undefined;
@@ -146,8 +161,10 @@ export class Nodes {
 
   #contextOf(urls: readonly string[], { ca, token, tokenFile }: AccessOptions): RequestContext {
     const channel = this.#channelOf(ca);
-    const selector = new NodeSelector(parseNodeUrls(urls, this.#hasOwnFetch), channel);
-    return { channel, selector, tokens: new TokenSource(token, tokenFile), identity: this.identity };
+    const nodeUrls = parseNodeUrls(urls, this.#hasOwnFetch);
+    const tokens = new TokenSource(token, tokenFile);
+    const reads = new ReadRouter(nodeUrls, this.#readFrom, channel.timers, readProbe(channel, tokens));
+    return { channel, selector: new NodeSelector(nodeUrls, channel, reads), tokens, identity: this.identity };
   }
 
   #channelOf(ca: AccessOptions['ca']): Channel {
@@ -162,6 +179,11 @@ export class Nodes {
 
   timeoutMsOf({ timeout }: CallOptions): number {
     return timeout === undefined ? this.#timeoutMs : msOf(timeout);
+  }
+
+  /** Returns whether a read with this level of its own, or else with the client's, may get old data. */
+  acceptsOldData(level: ReadLevel | undefined): boolean {
+    return acceptsOldData(level ?? this.#level);
   }
 
   /** Returns whether a new request in this lane would have to wait for an earlier request to finish. */
@@ -211,7 +233,8 @@ export class Nodes {
     const { anyKeyUnder } = request;
     const laneName = request.lane ?? (request.isWrite ? 'write' : 'read');
     const lane = this.#lanes[laneName];
-    const needsStep = this.#isFresh && laneName === 'read' && request.mayBeStale !== true;
+    const level = request.level ?? this.#level;
+    const needsStep = this.#isFresh && laneName === 'read' && !acceptsOldData(level);
     const readResponse = needsStep ? this.#unlessStale(read) : read;
     if (writtenKeys !== undefined && laneName !== 'transaction' && !this.inDoubt.isEmpty) {
       const keys = writtenKeys();
@@ -224,7 +247,7 @@ export class Nodes {
     }
     const headers: Record<string, string> = { ...request.headers };
     if (needsStep && this.#seesFills) headers[SEES_FILLS_HEADER] = 'true';
-    if (laneName === 'read' && (this.#allowsStale || request.mayBeStale)) headers[READ_HEADER] = 'any';
+    if (laneName === 'read' && level !== undefined) headers[READ_HEADER] = level;
     let retried: RetriedRequest<Result> | undefined;
     const noteEnd =
       this.#ordersRequests && writtenKeys
@@ -301,12 +324,12 @@ export class Nodes {
     return this.send(call, deadline, undefined, (exchange) => resultOf(call, exchange));
   }
 
-  /** Directs later reads to the next node, if they still go to the node at `url`. */
+  /** Takes reads away from the node at `url`, until it has proved healthy again. */
   leaveReader(url: string): void {
     this.#context.selector.leave(url, false);
   }
 
-  /** Directs later reads to the node that gets the writes. */
+  /** Directs reads to the node that gets the writes for a while, unless `readFrom` says otherwise. */
   readAtWriter(): void {
     this.#context.selector.readAtWriter();
   }
@@ -319,4 +342,8 @@ export class Nodes {
   findPrimary(): void {
     this.#context.selector.findPrimary();
   }
+}
+
+function acceptsOldData(level: ReadLevel | undefined): boolean {
+  return level !== undefined && level !== 'current';
 }

@@ -4,8 +4,8 @@
  */
 import { parsePosition } from '../protocol/position.ts';
 import { CodedError } from '../base/coded-error.ts';
-import type { CallOptions } from './call-types.ts';
-import { type Call, type CallRequest, resultOf } from './calls/calls.ts';
+import type { CallOptions, ReadCallOptions } from './call-types.ts';
+import { type Call, type CallRequest, atLevel, resultOf } from './calls/calls.ts';
 import { PositionLost } from './errors.ts';
 import type { Nodes } from './nodes.ts';
 import type { OrderedKeys } from './queues/write-order.ts';
@@ -90,8 +90,8 @@ export class Session {
   }
 
   /** Sends a call that has a deadline of its own. */
-  run<Result>(call: Call<Result>, options: CallOptions): Promise<Result> {
-    return this.within(options, (deadline) => this.send(call, deadline));
+  run<Result>(call: Call<Result>, options: ReadCallOptions): Promise<Result> {
+    return this.within(options, (deadline) => this.send(atLevel(call, options.read), deadline));
   }
 
   /** Runs `send` after the program's earlier writes of these keys, and before its later ones. */

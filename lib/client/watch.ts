@@ -1,6 +1,6 @@
 /** Follows `GET /watch`, and resumes at another node when the stream ends. */
 import { CodedError } from '../base/coded-error.ts';
-import type { CallOptions, Change } from './call-types.ts';
+import type { Change, ReadCallOptions } from './call-types.ts';
 import { bytesIn } from './calls/bytes.ts';
 import { queryOf } from './calls/calls.ts';
 import { refusalOf } from './errors.ts';
@@ -9,7 +9,7 @@ import type { LineStream, Session } from './session.ts';
 import { sleep } from './time/deadline.ts';
 
 /** Options for a watch. `timeout` limits each search for a node that responds, not the watch itself. */
-export interface WatchOptions extends CallOptions {
+export interface WatchOptions extends ReadCallOptions {
   /** The prefixes to watch. Without `prefix` and `key`, the watch covers all keys. */
   readonly prefix?: string | readonly string[] | undefined;
   readonly key?: string | readonly string[] | undefined;
@@ -125,7 +125,11 @@ async function* sentChanges(
       // node that still delivers changes is not cut off.
       const isWarning = step !== undefined && line.key === undefined && !isFirst;
       behindMs = isWarning ? behindMs + (heartbeatMsOf(stream.headers) ?? BEHIND_MS) : 0;
-      if (isWarning && (step !== 'behind' || behindMs >= BEHIND_MS)) break;
+      if (isWarning && (step !== 'behind' || behindMs >= BEHIND_MS)) {
+        // Leaving moves the reads too. If old data will do, that pays only while some node has newer data.
+        if (!session.nodes.acceptsOldData(options.read) || (await session.nodes.hasPrimary())) break;
+        behindMs = 0;
+      }
       isFirst = false;
     }
     signal?.throwIfAborted();
@@ -151,7 +155,7 @@ function openStream(
     // Before the first position, the node may be listing keys, and may pause for longer than a heartbeat.
     return heartbeatMs === undefined || reached() === undefined ? SILENT_MS : SILENT_HEARTBEATS * heartbeatMs;
   };
-  const request = { method: 'GET', target, headers: requestHeaders } as const;
+  const request = { method: 'GET', target, headers: requestHeaders, level: options.read } as const;
   return session.lines(request, options, silentMs, after ? undefined : session.position);
 }
 

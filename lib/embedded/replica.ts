@@ -1,7 +1,8 @@
 import { formatPosition, parsePosition } from '../protocol/position.ts';
+import { parseReadLevel } from '../protocol/read-level.ts';
 import { formatDeadline } from '../protocol/row.ts';
 import { type Value, isBinary } from '../protocol/value.ts';
-import type { CallOptions, ReadValue } from '../client/call-types.ts';
+import type { ReadCallOptions, ReadValue } from '../client/call-types.ts';
 import { guard } from '../client/calls/arguments.ts';
 import { bytesOf } from '../client/calls/bytes.ts';
 import { CLIENT } from '../client/calls/signatures.ts';
@@ -19,7 +20,7 @@ interface OwnNode extends Pick<Replica, 'url' | 'failed' | 'close'> {
  * A client with a replica in the same process. It reads single keys directly from that replica, and uses HTTP
  * for all other calls.
  *
- * Reads use HTTP too while the replica is not in step, or lacks a write that this client has already seen.
+ * Reads use HTTP too while the replica can't meet their level by itself, or lacks a write that this client has already seen.
  */
 export class Replica extends Client implements AsyncDisposable {
   /** The URL at which this replica listens. */
@@ -51,11 +52,11 @@ export class Replica extends Client implements AsyncDisposable {
     return replica;
   }
 
-  override entry(key: string, options?: CallOptions): Promise<ReadValue | undefined> {
+  override entry(key: string, options?: ReadCallOptions): Promise<ReadValue | undefined> {
     return this.#read(key, options, textIn, () => super.entry(key, options));
   }
 
-  override entryBytes(key: string, options?: CallOptions): Promise<ReadValue<Uint8Array> | undefined> {
+  override entryBytes(key: string, options?: ReadCallOptions): Promise<ReadValue<Uint8Array> | undefined> {
     return this.#read(key, options, bytesOf, () => super.entryBytes(key, options));
   }
 
@@ -66,13 +67,13 @@ export class Replica extends Client implements AsyncDisposable {
   /** Reads a key from the embedded replica, or else with `overHttp`. */
   async #read<Converted>(
     key: string,
-    options: CallOptions | undefined,
+    options: ReadCallOptions | undefined,
     convert: (value: Value, key: string) => Converted,
     overHttp: () => Promise<ReadValue<Converted> | undefined>,
   ): Promise<ReadValue<Converted> | undefined> {
     const { node } = this.#own;
     options?.signal?.throwIfAborted();
-    const level = node.current.defaultLevel;
+    const level = options?.read === undefined ? node.current.defaultLevel : parseReadLevel(options.read)!;
     if (!node.current.mayAnswer(level)) return overHttp();
     const visible = node.reads.visiblePosition();
     const shown = formatPosition(visible);

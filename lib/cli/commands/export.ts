@@ -18,7 +18,7 @@ import {
   REDIS_TLS_FLAGS,
   refuseFlags,
 } from '../arguments/redis-options.ts';
-import { FAIL_IF_BEHIND_OPTION, allowStaleOption, checkLag } from '../connection/lag-check.ts';
+import { FAIL_IF_BEHIND_OPTION, allowStaleOption, checkLag, readOption } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import type { RedisExportOptions } from '../redis/redis-export.ts';
 import { checkOutput } from '../files/output-file.ts';
@@ -58,6 +58,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
       parseMin,
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(readOption())
     .addOption(allowStaleOption())
     .addOption(
       new Option(
@@ -65,7 +66,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
         'read the files of a stopped node, even damaged ones, instead of asking a node',
       )
         .argParser(directoryParser('For a running node, use --url.'))
-        .conflicts(['url', 'min', 'failIfBehind', 'allowStale']),
+        .conflicts(['url', 'min', 'failIfBehind', 'allowStale', 'read']),
     )
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)

@@ -9,7 +9,13 @@ import { partsOf, readableText } from '../../redis/protocol/member-text.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
+import {
+  FAIL_IF_BEHIND_OPTION,
+  type LagFlags,
+  allowStaleOption,
+  checkLag,
+  readOption,
+} from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import type { NodeConnection } from '../../client/admin/past-calls.ts';
 import { readCollection } from '../../redis/client/read-collection.ts';
@@ -50,6 +56,7 @@ export function addGetCommand(program: Command, context: CommandContext): void {
       "print the position of the key's last write and the key's expiry time, instead of the value",
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(readOption())
     .addOption(allowStaleOption())
     .addHelpText(
       'after',

@@ -18,7 +18,13 @@ import {
   showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
+import {
+  FAIL_IF_BEHIND_OPTION,
+  type LagFlags,
+  allowStaleOption,
+  checkLag,
+  readOption,
+} from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import { reportedError } from '../connection/reported-error.ts';
 import { type ClientFiles, commandLineWithKey, flagsOf } from '../../env/observe/command-line.ts';
@@ -63,6 +69,7 @@ export function addHistoryCommand(program: Command, context: CommandContext, res
       momentParser(context.environment.clock),
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(readOption())
     .addOption(allowStaleOption())
     .addHelpText(
       'after',

@@ -8,7 +8,13 @@ import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { integerIn, parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
-import { FAIL_IF_BEHIND_OPTION, type LagFlags, allowStaleOption, checkLag } from '../connection/lag-check.ts';
+import {
+  FAIL_IF_BEHIND_OPTION,
+  type LagFlags,
+  allowStaleOption,
+  checkLag,
+  readOption,
+} from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import type { ClientFiles } from '../../env/observe/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
@@ -67,6 +73,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
     .option('--all', 'with --delete and no prefix: delete every key')
     .option('--yes', 'with --delete: do not ask for confirmation')
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(readOption())
     .addOption(allowStaleOption())
     .addHelpText(
       'after',

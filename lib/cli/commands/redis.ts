@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
+import { READ_FROM } from '../../client/routing/read-router.ts';
 import { GATEWAY_LIMITS } from '../../redis/gateway/limits.ts';
 import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
 import { formatDuration, formatSize, size } from '../../config/option-types.ts';
@@ -41,6 +42,11 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     )
     .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseNodeList))
     .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
+    .addOption(
+      new Option('--read-from <nodes>', 'which healthy nodes get the reads')
+        .choices(READ_FROM)
+        .default('first'),
+    )
     .option('--host <address>', 'address to listen on; without this flag, also ::1', GATEWAY_DEFAULTS.host)
     .option('--port <port>', 'port to listen on', integerIn(0, 65_535), GATEWAY_DEFAULTS.port)
     .option('--reuse-port', 'share the port with other gateways that also use --reuse-port')

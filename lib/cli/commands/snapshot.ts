@@ -27,6 +27,8 @@ import {
   type LagFlags,
   allowStaleOption,
   reportLag,
+  readLevelOf,
+  readOption,
 } from '../connection/lag-check.ts';
 import { resolveList } from '../connection/named-nodes.ts';
 import { clientOf, connectionOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
@@ -62,6 +64,7 @@ function addSave(snapshot: Command, context: CommandContext, results: Writable):
     .argument('[file]', 'a new file, or - for standard output')
     .option(...URL_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(readOption())
     .addOption(allowStaleOption())
     .option(...JSON_OPTION)
     .addHelpText(
@@ -135,8 +138,9 @@ async function currentStatus(context: CommandContext, url: string, flags: LagFla
   const client = clientOf(context, url);
   const status = await client.status();
   reportLag(context, status, flags);
-  if ((status.readDefault ?? 'any') === 'any' || flags.allowStale === true) return status;
-  await catchUp(connectionOf(context, url), 'current');
+  const level = readLevelOf(flags);
+  if ((level ?? status.readDefault ?? 'any') === 'any') return status;
+  await catchUp(connectionOf(context, url), level ?? 'current');
   const current = await client.status();
   if (current.mayBeDeposed !== true) return current;
   // The download accepts old data so that it can resume, and thus skips the node's own check of a backup.

@@ -16,7 +16,10 @@ import {
   allowStaleOption,
   checkLag,
   monitorLag,
+  readLevelOf,
+  readOption,
 } from '../connection/lag-check.ts';
+import { lastingWatch } from '../connection/lasting-watch.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { previewValue } from '../terminal/describe-value.ts';
 import { writeResults } from '../terminal/write-results.ts';
@@ -36,7 +39,7 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
     .summary('print changes of keys as they happen')
     .description(
       'Prints each change to the keys with a prefix, once and in order, until you press Ctrl-C. If ' +
-        'the connection breaks, the command retries for a minute, and resumes where it stopped.',
+        'the connection breaks, the command retries until a node is back, and resumes where it stopped.',
     )
     .argument('[prefix]', 'watch only keys with this prefix', parseText)
     .option(
@@ -59,6 +62,7 @@ export function addWatchCommand(program: Command, context: CommandContext, resul
       ).conflicts('json'),
     )
     .option(...FAIL_IF_BEHIND_OPTION)
+    .addOption(readOption())
     .addOption(allowStaleOption())
     .addHelpText(
       'after',
@@ -79,15 +83,16 @@ Exit code 8: the log no longer contains the position to continue from.`,
       warnOfUrlAsPrefix(context.terminal, { prefix, url });
       const urls = urlsIn(url ?? defaultUrl(context));
       let watchedUrl = await firstToAsk(context, urls);
-      // A node that is behind does not refuse to send changes, so the command has to warn of it.
-      const lagFlags = { ...flags, allowStale: true };
+      // A node that is behind goes on sending changes for a while, so the command has to warn of it.
+      const lagFlags = { ...flags, read: 'any' };
       // Contact the node first, so that a wrong address fails at once instead of being retried.
       await checkLag(context, clientOf(context, watchedUrl), lagFlags);
       const end = new AbortController();
       void Promise.race([context.takeSignals().stop, context.terminal.outputClosed]).then(() => end.abort());
-      const send = fetchOver(nodeTransport(context, flags));
+      const send = fetchOver(nodeTransport(context));
       const db = connect([watchedUrl, ...urls], {
         timeout: '1min',
+        read: readLevelOf(flags),
         fetch: (target, request) => {
           // The client may move the watch to another node, whose lag counts from then on.
           const { origin, pathname } = new URL(target);
@@ -98,7 +103,10 @@ Exit code 8: the log no longer contains the position to continue from.`,
       monitorLag(context, () => clientOf(context, watchedUrl), lagFlags, end.signal).catch((error: unknown) =>
         end.abort(error),
       );
-      const changes = db.watchBytes({ prefix, key, after, initial, signal: end.signal });
+      const changes = lastingWatch(db, { prefix, key, after, initial, signal: end.signal }, (outage) => {
+        if (flags.failIfBehind === true) throw outage;
+        context.terminal.warn(`no node serves the watch, still trying: ${printable(outage.message)}`);
+      });
       try {
         if (exec === undefined) {
           await writeResults(

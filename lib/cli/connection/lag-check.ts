@@ -1,15 +1,16 @@
 /**
  * Tells the user of a reading command that its node may have old data. By default, a replica refuses such a read
- * itself. This check covers the rest: `--allow-stale`, watches, a primary that has lost its replicas, and nodes that
+ * itself. This check covers the rest: the level `any`, watches, a primary that has lost its replicas, and nodes that
  * serve old data because of their options.
  */
-import { Option } from 'commander';
+import { InvalidArgumentError, Option } from 'commander';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { TransportError } from '../../env/network/transport.ts';
 import { sleep } from '../../env/time/clock.ts';
+import { parseReadLevel } from '../../protocol/read-level.ts';
 import type { CommandContext } from '../command-context.ts';
 
 /** A connected replica may trail by this much, which is also the default for `/readyz`. */
@@ -21,6 +22,20 @@ export const FAIL_IF_BEHIND_OPTION = [
   'exit with code 75 at once if the node lags, or is a primary that may have been replaced',
 ] as const;
 
+export function readOption(): Option {
+  return new Option(
+    '--read <level>',
+    "how old the data may be: current, a duration like 2s, or any (default: the node's readDefault)",
+  )
+    .argParser(parseLevel)
+    .conflicts('allowStale');
+}
+
+function parseLevel(text: string): string {
+  if (text !== 'step' && parseReadLevel(text) !== undefined) return text;
+  throw new InvalidArgumentError('Expected current, any, or a duration like 2s.');
+}
+
 export function allowStaleOption(): Option {
   return new Option(
     '--allow-stale',
@@ -31,6 +46,12 @@ export function allowStaleOption(): Option {
 export interface LagFlags {
   readonly failIfBehind?: boolean;
   readonly allowStale?: boolean;
+  readonly read?: string;
+}
+
+/** Returns the read level that the flags ask for, or undefined if they leave it to the node. */
+export function readLevelOf({ read, allowStale }: LagFlags): string | undefined {
+  return read ?? (allowStale === true ? 'any' : undefined);
 }
 
 type StatusSource = Pick<ShiplogClient, 'status'>;
@@ -87,8 +108,8 @@ export function reportLag({ terminal }: CommandContext, status: StatusDocument, 
   if (reason === undefined) return;
   const message = `${status.name} may be behind: ${reason}; see \`shiplog status\`, or ask another node`;
   if (flags.failIfBehind === true) throw new ShiplogError('not-in-step', message);
-  const refusesStale = status.role === 'replica' && status.readDefault !== 'any';
-  if (!refusesStale || flags.allowStale === true) terminal.warn(message);
+  const refusesStale = status.role === 'replica' && (readLevelOf(flags) ?? status.readDefault) !== 'any';
+  if (!refusesStale) terminal.warn(message);
 }
 
 function lagReasonOf({ role, doubt, mayBeDeposed, upstream }: StatusDocument): string | undefined {

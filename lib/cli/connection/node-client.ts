@@ -5,10 +5,10 @@ import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import { BearerTransport } from '../../env/network/bearer-transport.ts';
 import type { Transport } from '../../env/network/transport.ts';
-import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
+import { READ_HEADER } from '../../protocol/read-level.ts';
 import type { CommandContext } from '../command-context.ts';
 import { DEFAULT_URL, parseUrlList, urlsIn } from '../arguments/common-options.ts';
-import type { LagFlags } from './lag-check.ts';
+import { type LagFlags, readLevelOf } from './lag-check.ts';
 import { addressDefaultsOf } from './node-address.ts';
 import { NodeListTransport } from './node-list-transport.ts';
 import { NodeSearch } from './node-search.ts';
@@ -48,16 +48,17 @@ export async function firstToAsk(context: CommandContext, urls: readonly string[
   }).forRead();
 }
 
-/** Returns a transport that adds the user's access token to every request, and passes `--allow-stale` on. */
+/** Returns a transport that adds the user's access token to every request, and the flags' read level. */
 export function nodeTransport({ environment, accessToken }: CommandContext, flags: LagFlags = {}): Transport {
   const bearer = new BearerTransport(environment.transport, () => {
     const token = accessToken();
     return token === undefined ? [] : [token];
   });
-  if (flags.allowStale !== true) return bearer;
+  const level = readLevelOf(flags);
+  if (level === undefined) return bearer;
   return {
     request: (url, request) =>
-      bearer.request(url, { ...request, headers: { ...request.headers, ...ACCEPTS_STALE } }),
+      bearer.request(url, { ...request, headers: { ...request.headers, [READ_HEADER]: level } }),
     addsNoToken: () => bearer.addsNoToken(),
     close: () => bearer.close(),
   };

@@ -1,4 +1,5 @@
 /** Runs the process of `shiplog redis`: it starts a gateway as the flags say, and follows files and signals. */
+import type { ReadFrom } from '../../client/index.ts';
 import { msOf } from '../../client/time/duration.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { ReloadResult } from '../../daemon/process/reload-result.ts';
@@ -30,6 +31,7 @@ export interface GatewayFlags {
   readonly timeout: string;
   readonly memory: number;
   readonly nearCache: boolean;
+  readonly readFrom: ReadFrom;
   readonly forWorkers?: boolean;
   readonly collectionSize?: number;
   readonly pageSize?: number;
@@ -64,6 +66,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
     timeoutMs: msOf(flags.timeout),
     memoryBytesMax: flags.memory,
     hasNearCache: flags.nearCache,
+    readFrom: flags.readFrom,
     hasOnlyWorkers: flags.forWorkers,
     collectionBytesMax: flags.collectionSize,
     leafBytes: flags.pageSize,

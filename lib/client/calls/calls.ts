@@ -11,6 +11,7 @@ import type {
   KeysDocument,
   KeysOptions,
   KeysRange,
+  ReadLevel,
   ReadOptions,
   ReadValue,
   SetOptions,
@@ -39,8 +40,8 @@ export interface CallRequest extends HttpRequest {
   readonly mayBeAbsent?: true;
   /** Set this if the caller reads the response as it arrives, so that the call's signal has to end it at once. */
   readonly isStreamed?: true;
-  /** Set this for a read of values that never change. The client then takes the answer of any node. */
-  readonly mayBeStale?: true;
+  /** Replaces the client's read level for this request. */
+  readonly level?: ReadLevel | undefined;
   /** By default, `isWrite` decides the lane. */
   readonly lane?: RequestLane;
   /** By default, each write gets a new idempotency key. */
@@ -200,6 +201,14 @@ export function batch(
     ack,
     read: (body) => documentWithList<BatchWritten>(body, 'results', operations.length),
   };
+}
+
+/** Returns the request with a level of its own, if one is given. */
+export function atLevel<Request extends CallRequest>(
+  request: Request,
+  level: ReadLevel | undefined,
+): Request {
+  return level === undefined ? request : { ...request, level };
 }
 
 /** Lets the primary answer a write before its sync, if it is a fill. */

@@ -4,6 +4,8 @@ import type {
   BatchWritten,
   CallOptions,
   IncrementOptions,
+  ReadCallOptions,
+  ReadLevel,
   ReadValue,
   SetOptions,
   WriteOptions,
@@ -40,30 +42,32 @@ export class KeyCalls {
 
   constructor(session: Session) {
     this.#session = session;
-    this.#reads = this.#gatherer('read', { send: (keys, _ack, deadline) => this.#read(keys, deadline) });
+    this.#reads = this.#gatherer('read', {
+      send: (keys, { read }, deadline) => this.#read(keys, read, deadline),
+    });
     this.#byteReads = this.#gatherer('read', {
-      send: (keys, _ack, deadline) => this.#readBytes(keys, deadline),
+      send: (keys, { read }, deadline) => this.#readBytes(keys, read, deadline),
     });
     this.#writes = this.#gatherer('write', {
-      send: (writes, ack, deadline) => this.#write(writes, { ack }, deadline),
+      send: (writes, { ack }, deadline) => this.#write(writes, { ack }, deadline),
     });
     this.#increments = this.#gatherer('write', {
-      send: (increments, ack, deadline) => this.#increment(increments, { ack }, deadline),
+      send: (increments, { ack }, deadline) => this.#increment(increments, { ack }, deadline),
     });
     this.#touches = this.#gatherer('write', {
-      send: (touches, ack, deadline) => this.#touch(touches, { ack }, deadline),
+      send: (touches, { ack }, deadline) => this.#touch(touches, { ack }, deadline),
     });
   }
 
-  get(key: string, options: CallOptions | undefined): Promise<string | undefined> {
+  get(key: string, options: ReadCallOptions | undefined): Promise<string | undefined> {
     return this.#reads.add(key, key, key.length, options, valueIn);
   }
 
-  entry(key: string, options: CallOptions | undefined): Promise<ReadValue | undefined> {
+  entry(key: string, options: ReadCallOptions | undefined): Promise<ReadValue | undefined> {
     return this.#reads.add(key, key, key.length, options);
   }
 
-  entryBytes(key: string, options: CallOptions | undefined): Promise<ReadValue<Uint8Array> | undefined> {
+  entryBytes(key: string, options: ReadCallOptions | undefined): Promise<ReadValue<Uint8Array> | undefined> {
     return this.#byteReads.add(key, key, key.length, options);
   }
 
@@ -160,19 +164,24 @@ export class KeyCalls {
     );
   }
 
-  async #read(keys: readonly string[], deadline: Deadline): Promise<readonly (ReadValue | undefined)[]> {
+  async #read(
+    keys: readonly string[],
+    level: ReadLevel | undefined,
+    deadline: Deadline,
+  ): Promise<readonly (ReadValue | undefined)[]> {
     return keys.length === 1 && fitsUrl(keys[0]!)
-      ? [await this.#session.send(calls.get(keys[0]!), deadline)]
-      : this.#session.send(calls.getMany(keys), deadline);
+      ? [await this.#session.send(calls.atLevel(calls.get(keys[0]!), level), deadline)]
+      : this.#session.send(calls.atLevel(calls.getMany(keys), level), deadline);
   }
 
   async #readBytes(
     keys: readonly string[],
+    level: ReadLevel | undefined,
     deadline: Deadline,
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
     return keys.length === 1 && fitsUrl(keys[0]!)
-      ? [await this.#session.send(calls.getBytes(keys[0]!), deadline)]
-      : this.#session.send(calls.getManyBytes(keys), deadline);
+      ? [await this.#session.send(calls.atLevel(calls.getBytes(keys[0]!), level), deadline)]
+      : this.#session.send(calls.atLevel(calls.getManyBytes(keys), level), deadline);
   }
 
   /** @returns one result for each operation: undefined for a delete of a missing key. */

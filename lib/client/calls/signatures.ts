@@ -1,4 +1,6 @@
 /** Describes the arguments of the clients' public methods. `arguments.ts` checks each call against these tables. */
+import { parseReadLevel } from '../../protocol/read-level.ts';
+import { READ_FROM } from '../routing/read-router.ts';
 import {
   ANY,
   ARRAY,
@@ -35,29 +37,37 @@ const KEYS_OR_PREFIX = kind(
   'an array of keys or { prefix }',
   (value) => Array.isArray(value) || typeof (value as { prefix?: unknown } | null)?.prefix === 'string',
 );
+const READ_LEVEL = kind(
+  "'current', 'any' or a duration like '2s'",
+  (value) => typeof value === 'string' && value !== 'step' && parseReadLevel(value) !== undefined,
+);
+const READERS = kind("'first', 'nearest' or 'all'", (value) => READ_FROM.some((each) => each === value));
 
 const VALUE_WRITE = { hazards: ['lifetime', 'condition'], refuses: 'all' } as const;
 const OPERATION = { hazards: ['condition'], refuses: 'all' } as const;
 const DELETION = { hazards: ['selection', 'condition'], refuses: 'all' } as const;
 
 const CALL = { timeout: ANY, signal: ANY };
+const READING = { read: READ_LEVEL, ...CALL };
 const WRITE = { ack: ANY, ...CALL };
 const CONDITIONAL = { ifAbsent: ANY, ifPosition: optional(STRING), ...WRITE };
 const RANGE = { prefix: PREFIX, from: TEXT, before: TEXT };
 const PAGE = { after: TEXT, limit: COUNT, reverse: ANY, delimiter: TEXT, values: ANY, bytes: ANY, min: ANY };
-const WATCH = { after: ANY, initial: ANY, values: ANY, onPosition: optional(FUNCTION), ...CALL };
+const WATCH = { after: ANY, initial: ANY, values: ANY, onPosition: optional(FUNCTION), ...READING };
 const ACCESS = { token: ANY, tokenFile: ANY, ca: ANY };
 const TRANSPORT = { fetch: ANY, nodeHttp: ANY, nodeSockets: ANY, abortGrace: ANY };
+const READS = { read: READ_LEVEL, readFrom: READERS, allowStale: ANY, fresh: ANY };
 
 export const CONNECT = {
   takes: { urls: ANY },
-  options: { ...ACCESS, ...TRANSPORT, timeout: ANY, allowStale: ANY, fresh: ANY, ordered: ANY },
+  options: { ...ACCESS, ...TRANSPORT, ...READS, timeout: ANY, ordered: ANY },
 } as const satisfies Signature;
 
-const READ = { takes: { key: KEY }, options: CALL };
-const READ_MANY = { takes: { keys: ARRAY }, options: CALL };
-const LISTING = { options: { ...RANGE, ...PAGE, ...CALL }, hazards: ['selection'] } as const;
+const READ = { takes: { key: KEY }, options: READING };
+const READ_MANY = { takes: { keys: ARRAY }, options: READING };
+const LISTING = { options: { ...RANGE, ...PAGE, ...READING }, hazards: ['selection'] } as const;
 const ITERATION = { ...LISTING, throws: true } as const;
+const COUNTING = { ...RANGE, limit: ANY, reverse: ANY, min: ANY, ...CALL };
 const WATCHING = { ...ITERATION, options: { prefix: TEXTS, key: TEXTS, ...WATCH } };
 const UPDATE = {
   takes: { key: KEY, change: FUNCTION },
@@ -93,7 +103,7 @@ export const CLIENT = {
   keys: ITERATION,
   page: LISTING,
   // A program may count with the options of its listing, to get the total of all pages.
-  count: { ...LISTING, options: { ...RANGE, limit: ANY, reverse: ANY, min: ANY, ...CALL } },
+  count: { ...LISTING, options: { ...COUNTING, ...READING } },
   clear: {
     options: { ...RANGE, all: ANY, reverse: ANY, ...CALL },
     ...DELETION,
@@ -138,8 +148,8 @@ export const SINGLE_NODE = {
   touch: { ...KEY_CHANGE, takes: { key: TEXT, ttl: DURATION } },
   incr: { ...CLIENT.incr, takes: { key: TEXT } },
   batch: CLIENT.batch,
-  keys: LISTING,
-  countKeys: CLIENT.count,
+  keys: { ...LISTING, options: { ...RANGE, ...PAGE, ...CALL } },
+  countKeys: { ...LISTING, options: COUNTING },
   usage: { options: { prefix: PREFIX, delimiter: TEXT, limit: COUNT }, hazards: ['selection'] },
   deleteKeys: {
     takes: { range: objectKindOf(CLIENT.clear) },

@@ -6,21 +6,24 @@
  */
 import { isShiplogError } from '../../base/coded-error.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
-import type { CallOptions } from '../call-types.ts';
+import type { CallOptions, ReadCallOptions } from '../call-types.ts';
 import { httpStatusOf } from '../errors.ts';
 import { Deadline, waitForWrite } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
 import type { Turn, WriteOrder } from './write-order.ts';
 
-export interface GatherOptions extends CallOptions {
+export interface GatherOptions extends ReadCallOptions {
   readonly ack?: AckLevel | undefined;
 }
+
+/** The levels that all calls of a request have asked for. */
+export type Levels = Pick<GatherOptions, 'ack' | 'read'>;
 
 export interface GatherTarget<Item, Result> {
   /** This is undefined if the calls may run in any order. */
   readonly order: WriteOrder | undefined;
   /** Sends the items in one request, and returns one result for each item. */
-  send(items: readonly Item[], ack: AckLevel | undefined, deadline: Deadline): Promise<readonly Result[]>;
+  send(items: readonly Item[], levels: Levels, deadline: Deadline): Promise<readonly Result[]>;
   timeoutMsOf(options: CallOptions): number;
   /** Returns whether a new request would have to wait for earlier requests to finish. */
   isBusy(): boolean;
@@ -49,7 +52,7 @@ interface Group<Item, Result> {
   readonly turn: Turn | undefined;
   readonly signals: CallSignals<Item, Result> | undefined;
   readonly timeoutMs: number;
-  readonly ack: AckLevel | undefined;
+  readonly levels: Levels;
   readonly calls: GatheredCall<Item, Result>[];
   /** The number of characters in the keys and values of the calls. */
   length: number;
@@ -126,7 +129,7 @@ export class Gatherer<Item, Result> {
       name: names.name,
       id: names.id,
       timeoutMs: target.timeoutMsOf(options),
-      ack: options.ack,
+      levels: { ack: options.ack, read: options.read },
       turn: target.order?.begin(earlier === undefined ? [] : [earlier]),
       signals: options.signal == null ? undefined : new CallSignals(target),
       calls: [],
@@ -169,12 +172,12 @@ export class Gatherer<Item, Result> {
 
   /** Sends the calls whose signals have not aborted, and settles their promises. This method never fails. */
   async #send(gathered: readonly GatheredCall<Item, Result>[], group: Group<Item, Result>): Promise<void> {
-    const { signals, ack, deadline } = group;
+    const { signals, levels, deadline } = group;
     const calls = signals === undefined ? gathered : gathered.filter(({ signal }) => !signal!.aborted);
     if (calls.length === 0) return;
     try {
       const items = calls.map(({ item }) => item);
-      const request = this.#target.send(items, ack, deadline!);
+      const request = this.#target.send(items, levels, deadline!);
       if (signals !== undefined) for (const call of calls) call.request = request;
       const results = await request;
       // End the turn before the callers go on, so that their next writes are not held.
@@ -231,9 +234,9 @@ function maySucceedInParts(error: unknown): boolean {
  */
 function groupNameOf(options: GatherOptions | undefined): string {
   if (options === undefined) return '';
-  const { timeout, ack, signal } = options;
-  if (timeout === undefined && ack === undefined && signal == null) return '';
-  return `${timeout} ${ack} ${signal != null}`;
+  const { timeout, ack, read, signal } = options;
+  if (timeout === undefined && ack === undefined && read === undefined && signal == null) return '';
+  return `${timeout} ${ack} ${read} ${signal != null}`;
 }
 
 /** Rejects each call of a group when its signal aborts. */

@@ -1,7 +1,7 @@
 /**
  * Remembers which node gets the client's reads, and which gets its writes.
  *
- * - Reads stay with one node until that node fails.
+ * - Reads go where `ReadRouter` says.
  * - Writes go to the primary. Until the client has found the primary, they go to any node, which forwards
  *   them.
  * - Reads and writes both leave a node that another node has overtaken. So a program waits for a frozen
@@ -9,6 +9,7 @@
  */
 import type { Channel } from '../request/channel.ts';
 import { Exchange } from '../request/exchange.ts';
+import type { ReadRouter } from './read-router.ts';
 
 /** A search for the primary takes at most this long, and no other search starts in that time. */
 const SEARCH_MS = 500;
@@ -21,7 +22,7 @@ export class NodeSelector {
   readonly urls: readonly string[];
   readonly #channel: Channel;
   readonly #confirmedUrls = new Set<string>();
-  #reader: string;
+  readonly #reads: ReadRouter;
   #writer: string;
   #searchedMs = -Infinity;
   /** This is true if a search for the primary was put off. A later write starts that search. */
@@ -29,15 +30,17 @@ export class NodeSelector {
   /** The node whose last response said that it is a primary that may have been replaced. */
   #isolatedUrl: string | undefined;
 
-  constructor(urls: readonly string[], channel: Channel) {
+  constructor(urls: readonly string[], channel: Channel, reads: ReadRouter) {
     this.urls = urls;
     this.#channel = channel;
-    this.#reader = this.#writer = urls[0]!;
+    this.#reads = reads;
+    this.#writer = urls[0]!;
   }
 
-  urlFor(isWrite: boolean): string {
+  /** @param min the position that a read asks for. */
+  urlFor(isWrite: boolean, min?: string): string {
     if (isWrite && this.#isSearchDue) this.findPrimary();
-    return isWrite ? this.#writer : this.#reader;
+    return isWrite ? this.#writer : this.#reads.next(min);
   }
 
   /** Returns whether a node has ever responded at this URL, which rules out a typo in the URL. */
@@ -56,7 +59,7 @@ export class NodeSelector {
 
   /** Moves reads to the node that gets the writes. */
   readAtWriter(): void {
-    this.#reader = this.#writer;
+    this.#reads.pin(this.#writer);
   }
 
   /** Records whether the node's latest response had the header `Shiplog-Step: alone`. */
@@ -71,13 +74,16 @@ export class NodeSelector {
 
   /** Moves reads from an isolated primary to this node, which executes writes or forwards them. */
   noteTakesWrites(url: string): void {
-    if (this.#reader === this.#isolatedUrl) this.#reader = url;
+    if (this.#isolatedUrl === undefined || this.#isolatedUrl === url) return;
+    this.#reads.leave(this.#isolatedUrl, url);
+    // From here on, the probes tell whether that node is still isolated.
+    this.#isolatedUrl = undefined;
   }
 
   /** Moves reads and writes from a node that has not responded to a request, to the node that has. */
   noteOvertaken(silentUrl: string, respondingUrl: string): void {
     if (silentUrl === respondingUrl) return;
-    if (this.#reader === silentUrl) this.#reader = respondingUrl;
+    this.#reads.leave(silentUrl, respondingUrl);
     if (this.#writer === silentUrl) {
       this.#writer = respondingUrl;
       this.#isSearchDue = true;
@@ -86,13 +92,12 @@ export class NodeSelector {
 
   /** Moves writes or reads from `url` to the next node, unless another call has already done so. */
   leave(url: string, isWrite: boolean): void {
-    if (url !== (isWrite ? this.#writer : this.#reader)) return;
     const next = this.urls[(this.urls.indexOf(url) + 1) % this.urls.length]!;
-    if (isWrite) {
+    if (!isWrite) {
+      this.#reads.leave(url, next);
+    } else if (url === this.#writer) {
       this.#writer = next;
       this.findPrimary();
-    } else {
-      this.#reader = next;
     }
   }
 

@@ -195,7 +195,7 @@ export class RetriedRequest<Result> {
    */
   #chooseUrl(): string {
     const { channel, selector } = this.#context;
-    const preferred = selector.urlFor(this.#isWrite);
+    const preferred = selector.urlFor(this.#isWrite, this.#request.headers?.['shiplog-min-position']);
     if (this.#running.size === 0 && !this.#skippedUrls.has(preferred)) return preferred;
     const start = Math.max(0, selector.urls.indexOf(preferred));
     const inTurn = [preferred, ...selector.urls.slice(start), ...selector.urls.slice(0, start)];

@@ -61,6 +61,8 @@ export interface GatewayOptions extends GatewaySettings {
   /** Names this gateway in the primary's log, in the console and in CLIENT LIST. */
   readonly name: string;
   readonly hasNearCache: boolean;
+  /** Which nodes get the reads. The watch for messages and notifications follows the order of the URLs. */
+  readonly readFrom?: ConnectOptions['readFrom'];
   /** Treats every connection as if it had logged in as `worker`. */
   readonly hasOnlyWorkers?: boolean | undefined;
   /** How long a command waits for the cluster, from its arrival. */
@@ -117,6 +119,7 @@ export class Gateway {
       ...access,
       timeout: `${timeoutMs}ms`,
       fresh: true,
+      readFrom: options.readFrom,
       abortGrace: ABORT_GRACE,
       nodeSockets: true,
     });

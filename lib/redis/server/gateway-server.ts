@@ -52,6 +52,7 @@ export interface GatewayServerOptions extends Pick<
   GatewayOptions,
   | 'prefix'
   | 'hasNearCache'
+  | 'readFrom'
   | 'hasOnlyWorkers'
   | 'timeoutMs'
   | 'memoryBytesMax'
