@@ -150,12 +150,11 @@ describe('a client of several real nodes', () => {
     await using other = await startLocalGateway([primary]);
     using reader = new Wire(spreading.port);
     using writer = new Wire(other.port);
-    const readCountOf = async (node: NodeProcess): Promise<number> => {
+    const requestCountOf = async (node: NodeProcess): Promise<number> => {
       const { body } = await node.request('GET', '/metrics');
-      const counts = body.matchAll(/^shiplog_http_requests_total\{.*route="\/m?get.*\} (\d+)$/gm);
-      return counts.reduce((sum, [, count]) => sum + Number(count), 0);
+      return Number(/^shiplog_http_requests_total\{.*path="fast".*\} (\d+)$/m.exec(body)![1]);
     };
-    const before = await Promise.all(cluster.nodes.map(readCountOf));
+    const before = await Promise.all(cluster.nodes.map(requestCountOf));
     lagMs = 30;
     for (let round = 1; round <= 20; round += 1) {
       await writer.call('set', 'count', String(round));
@@ -170,7 +169,7 @@ describe('a client of several real nodes', () => {
       expect(result === '*-1\r\n', `round ${round}`).to.equal(isRaced);
     }
     for (const [index, node] of cluster.nodes.entries()) {
-      expect((await readCountOf(node)) - before[index]!).to.be.above(15);
+      expect((await requestCountOf(node)) - before[index]!).to.be.above(15);
     }
     await eventually(async () => {
       await reader.call('get', 'count');
@@ -194,7 +193,7 @@ describe('a client of several real nodes', () => {
     const flags = ['--key', 'key', '--initial', '--exec', 'cat; printf " "', '--url', urls.join()];
     const command = spawnShiplog(['watch', ...flags]);
     command.stdout.on('data', (chunk) => (heard.command += String(chunk)));
-    const driver = shiplogDriver({ urls, timeout: '1s', base: 'site/', onError: () => {} });
+    const driver = shiplogDriver({ urls, timeout: '1s', prefix: 'site/', onError: () => {} });
     await using gateway = await startLocalGateway(nodes, { timeoutMs: 2_000 });
     await using other = await startLocalGateway([primary]);
     using subscriber = new Wire(gateway.port);
