@@ -145,7 +145,7 @@ describe('a client of several real nodes', () => {
     expect(await local.get('key', { read: 'current' })).to.equal('new');
   });
 
-  it("keeps a gateway's reads, near cache and transactions right with spread reads", async () => {
+  it("keeps a gateway's reads and transactions right with spread reads", async () => {
     await using spreading = await startLocalGateway(cluster.nodes, { readFrom: 'all' });
     await using other = await startLocalGateway([primary]);
     using reader = new Wire(spreading.port);
@@ -171,12 +171,6 @@ describe('a client of several real nodes', () => {
     for (const [index, node] of cluster.nodes.entries()) {
       expect((await requestCountOf(node)) - before[index]!).to.be.above(15);
     }
-    await eventually(async () => {
-      await reader.call('get', 'count');
-      return spreading.gateway.figures().nearCache.hits > 0;
-    });
-    await writer.call('set', 'count', 'last');
-    expect(await reader.call('get', 'count')).to.equal('$4 last');
   });
 
   it('moves all kinds of watches from a stalled node, and brings them back after an outage of all nodes', async () => {
@@ -227,6 +221,30 @@ describe('a client of several real nodes', () => {
       end.abort();
       command.kill();
       await Promise.all([watching, driver.dispose!()]);
+    }
+  });
+});
+
+// Only a cluster with an arbiter grants cache leases.
+describe('a gateway that spreads its reads over a pair with an arbiter', () => {
+  let cluster: TestCluster;
+  before(async () => (cluster = await TestCluster.create()));
+  after(() => cluster.dispose());
+
+  it('serves no old value from its near cache', async () => {
+    const nodes = await cluster.startPair({ arbiter: `file://${cluster.directory}/arbiter` });
+    await using spreading = await startLocalGateway(nodes, { readFrom: 'all' });
+    await using other = await startLocalGateway(nodes);
+    using reader = new Wire(spreading.port);
+    using writer = new Wire(other.port);
+    const hitCount = (): number => spreading.gateway.figures().nearCache.hits;
+    for (let round = 1; round <= 9; round += 1) {
+      await writer.call('set', 'count', String(round));
+      const wantedCount = hitCount() + 3;
+      await eventually(async () => {
+        expect(await reader.call('get', 'count')).to.equal(`$1 ${round}`);
+        return hitCount() >= wantedCount;
+      });
     }
   });
 });

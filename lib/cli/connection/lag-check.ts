@@ -108,8 +108,9 @@ export function reportLag({ terminal }: CommandContext, status: StatusDocument, 
   if (reason === undefined) return;
   const message = `${status.name} may be behind: ${reason}; see \`shiplog status\`, or ask another node`;
   if (flags.failIfBehind === true) throw new ShiplogError('not-in-step', message);
-  const refusesStale = status.role === 'replica' && (readLevelOf(flags) ?? status.readDefault) !== 'any';
-  if (!refusesStale) terminal.warn(message);
+  // A node of an old release has no read levels, and answers from the data that it has.
+  const level = status.readDefault === undefined ? 'any' : (readLevelOf(flags) ?? status.readDefault);
+  if (status.role !== 'replica' || level === 'any') terminal.warn(message);
 }
 
 function lagReasonOf({ role, doubt, mayBeDeposed, upstream }: StatusDocument): string | undefined {
