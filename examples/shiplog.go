@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -29,6 +30,8 @@ import (
 const (
 	// A call leaves a silent node after this long. Later attempts wait longer, so a slow node can still answer.
 	firstSilence = 2 * time.Second
+	// While reads go to another node, the client checks this often whether the first URL is healthy again.
+	returnCheckInterval = 3 * time.Second
 	// A watch leaves a node after three missed heartbeats. This interval applies if the node announces none.
 	defaultHeartbeat = 5 * time.Second
 	// A holder trusts its lock for this share of the TTL, because the cluster's clock may run faster.
@@ -44,7 +47,11 @@ type Error struct {
 	Status int
 	Code   string
 	Detail string
-	cause  error
+	// RetryAfter is the time until the counter expires, after "limit-reached".
+	RetryAfter time.Duration `json:"-"`
+	// Operation is the index of the operation at which a batch has failed, or nil.
+	Operation *int
+	cause     error
 }
 
 func (e *Error) Error() string { return e.Code + ": " + e.Detail }
@@ -65,6 +72,37 @@ type Entry struct {
 	Key     string
 	Value   []byte
 	Deleted bool
+	// Position is that of the key's last write, for IfPosition. A watch leaves it empty.
+	Position string
+}
+
+// Condition makes a write fail with "precondition-failed" unless it holds. The zero value always holds.
+type Condition struct {
+	isAbsent bool
+	position *string
+}
+
+// IfAbsent holds if the key does not exist.
+func IfAbsent() Condition { return Condition{isAbsent: true} }
+
+// IfPosition holds if the key's last write has this position.
+func IfPosition(position string) Condition { return Condition{position: &position} }
+
+func (c Condition) header() fields {
+	if c.isAbsent {
+		return fields{"If-None-Match": "*"}
+	}
+	if c.position != nil {
+		return fields{"If-Match": `"` + *c.position + `"`}
+	}
+	return nil
+}
+
+type readLevelKey struct{}
+
+// WithRead returns a context whose reads and watches have this level, in place of the client's Read.
+func WithRead(ctx context.Context, level string) context.Context {
+	return context.WithValue(ctx, readLevelKey{}, level)
 }
 
 // Client calls the nodes, and never reads older data than it has seen. Goroutines may share a client.
@@ -76,16 +114,21 @@ type Client struct {
 	Timeout time.Duration
 	// Ack applies to all writes but those of locks. By default the cluster decides.
 	Ack string
+	// Read is the read level: "current", "step", "any", or a bound on the data's age such as "2s". By default
+	// the node decides.
+	Read string
 	// LockAck is "step" by default, which works on the last node that is left, or "1" if the cluster lacks
 	// that level.
 	LockAck string
 	// Transport sends the requests. It keeps its connections.
 	Transport http.RoundTripper
 
-	urls          []string
-	preferredNode atomic.Int32
-	positionMutex sync.Mutex
-	position      string
+	urls             []string
+	reader, writer   atomic.Int32
+	returnCheckMutex sync.Mutex
+	nextReturnCheck  time.Time
+	positionMutex    sync.Mutex
+	position         string
 }
 
 // NewClient takes the URLs of all nodes. It opens no connection yet.
@@ -114,40 +157,156 @@ func (c *Client) TrustCA(file string) error {
 
 // Get returns the value of a key, and whether the key exists.
 func (c *Client) Get(ctx context.Context, key string) ([]byte, bool, error) {
-	answer, err := c.call(ctx, request{method: "GET", path: pathOf("get", key)})
-	if CodeOf(err) == "not-found" {
-		return nil, false, nil
+	entry, err := c.GetEntry(ctx, key)
+	if entry == nil {
+		return nil, false, err
 	}
-	return answer.body, err == nil, err
+	return entry.Value, true, nil
+}
+
+// GetEntry returns nil if the key does not exist.
+func (c *Client) GetEntry(ctx context.Context, key string) (*Entry, error) {
+	answer, err := c.call(ctx, request{method: "GET", path: pathOf("get", key)})
+	if exists, err := existence(err); !exists {
+		return nil, err
+	}
+	return &Entry{Key: key, Value: answer.body, Position: answer.positionOfKey()}, nil
+}
+
+// GetMany reads up to 4,096 keys at one position. The entry of a key that does not exist is nil.
+func (c *Client) GetMany(ctx context.Context, keys ...string) ([]*Entry, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	var document struct{ Values []jsonEntry }
+	err := c.post(ctx, "/mget", fields{"bytes": "base64"}, map[string]any{"keys": keys}, &document)
+	if err != nil {
+		return nil, err
+	}
+	entries := make([]*Entry, len(document.Values))
+	for index, found := range document.Values {
+		if entry := found.entry(); entry.Position != "" {
+			entries[index] = &entry
+		}
+	}
+	return entries, nil
 }
 
 // Set stores any bytes. With a ttl of 0 the key does not expire.
 func (c *Client) Set(ctx context.Context, key string, value []byte, ttl time.Duration) error {
-	query := fields{"ack": c.Ack}
-	if ttl != 0 {
-		query["ttl"] = durationOf(ttl)
-	}
-	_, err := c.call(ctx, request{method: "PUT", path: pathOf("set", key), query: query, body: value})
+	_, err := c.SetIf(ctx, key, value, ttl, Condition{})
 	return err
+}
+
+// SetIf is Set with a condition. It returns the position of the write, or "" if Ack is "memory".
+func (c *Client) SetIf(
+	ctx context.Context, key string, value []byte, ttl time.Duration, condition Condition,
+) (string, error) {
+	query := fields{"ttl": ttlOf(ttl), "ack": c.Ack}
+	write := request{method: "PUT", path: pathOf("set", key), query: query, header: condition.header(), body: value}
+	answer, err := c.call(ctx, write)
+	if err != nil {
+		return "", err
+	}
+	return answer.positionOfKey(), nil
 }
 
 // Delete returns whether the key existed.
 func (c *Client) Delete(ctx context.Context, key string) (bool, error) {
-	_, err := c.call(ctx, request{method: "DELETE", path: pathOf("del", key), query: fields{"ack": c.Ack}})
-	if CodeOf(err) == "not-found" {
-		return false, nil
-	}
-	return err == nil, err
+	return c.DeleteIf(ctx, key, Condition{})
+}
+
+// DeleteIf is Delete with a condition.
+func (c *Client) DeleteIf(ctx context.Context, key string, condition Condition) (bool, error) {
+	query := fields{"ack": c.Ack}
+	_, err := c.call(ctx, request{method: "DELETE", path: pathOf("del", key), query: query, header: condition.header()})
+	return existence(err)
+}
+
+// Touch gives a key a new TTL, or none if ttl is 0. It returns whether the key exists.
+func (c *Client) Touch(ctx context.Context, key string, ttl time.Duration) (bool, error) {
+	return c.TouchIf(ctx, key, ttl, Condition{})
+}
+
+// TouchIf is Touch with a condition.
+func (c *Client) TouchIf(ctx context.Context, key string, ttl time.Duration, condition Condition) (bool, error) {
+	query := fields{"ttl": ttlOf(ttl), "ack": c.Ack}
+	_, err := c.call(ctx, request{method: "POST", path: pathOf("touch", key), query: query, header: condition.header()})
+	return existence(err)
 }
 
 // Incr adds to a counter exactly once, and returns the new number.
 func (c *Client) Incr(ctx context.Context, key string, by int64) (int64, error) {
-	query := fields{"by": strconv.FormatInt(by, 10), "ack": c.Ack}
+	return c.incr(ctx, key, fields{"by": decimal(by)})
+}
+
+// IncrWindow is Incr for a rate limit. The counter expires one window after its first increment. If the number
+// would exceed max, IncrWindow adds nothing and returns "limit-reached".
+func (c *Client) IncrWindow(ctx context.Context, key string, by int64, window time.Duration, max int64) (int64, error) {
+	return c.incr(ctx, key, fields{"by": decimal(by), "window": durationOf(window), "max": decimal(max)})
+}
+
+func (c *Client) incr(ctx context.Context, key string, query fields) (int64, error) {
+	query["ack"] = c.Ack
 	answer, err := c.call(ctx, request{method: "POST", path: pathOf("incr", key), query: query})
 	if err != nil {
 		return 0, err
 	}
 	return strconv.ParseInt(string(answer.body), 10, 64)
+}
+
+// Operation is a part of a batch, with the fields that POST /batch takes.
+type Operation map[string]any
+
+// SetOp is Set in a batch.
+func SetOp(key string, value []byte, ttl time.Duration) Operation {
+	return Operation{"set": key, "base64": base64.StdEncoding.EncodeToString(value), "ttl": ttlOf(ttl)}
+}
+
+// DeleteOp is Delete in a batch.
+func DeleteOp(key string) Operation { return Operation{"del": key} }
+
+// TouchOp is Touch in a batch.
+func TouchOp(key string, ttl time.Duration) Operation {
+	return Operation{"touch": key, "ttl": ttlOf(ttl)}
+}
+
+// IncrOp is Incr in a batch.
+func IncrOp(key string, by int64) Operation { return Operation{"incr": key, "by": decimal(by)} }
+
+// IncrWindowOp is IncrWindow in a batch.
+func IncrWindowOp(key string, by int64, window time.Duration, max int64) Operation {
+	return Operation{"incr": key, "by": decimal(by), "window": durationOf(window), "max": decimal(max)}
+}
+
+// CheckOp makes a batch depend on a key that it does not write.
+func CheckOp(key string, condition Condition) Operation { return Operation{"check": key}.If(condition) }
+
+// If adds a condition to the operation. The condition sees the data as it was before the batch.
+func (o Operation) If(condition Condition) Operation {
+	if condition.isAbsent {
+		o["ifAbsent"] = true
+	}
+	if condition.position != nil {
+		o["ifMatch"] = *condition.position
+	}
+	return o
+}
+
+// Result tells what an operation of a batch has done.
+type Result struct {
+	// Outcome is "written", or "absent" for a check and for a missing key.
+	Outcome  string
+	Position string
+	// Number is the result of an increment.
+	Number int64 `json:"value,string"`
+}
+
+// Batch applies all operations or none, and returns a result for each.
+func (c *Client) Batch(ctx context.Context, operations ...Operation) ([]Result, error) {
+	var document struct{ Results []Result }
+	err := c.post(ctx, "/batch", fields{"ack": c.Ack}, map[string]any{"operations": operations}, &document)
+	return document.Results, err
 }
 
 // List calls visit for each key that begins with prefix, in order. An error of visit ends the list.
@@ -188,7 +347,7 @@ type BatchHandler func(position string, changes []Entry) error
 // there are no changes, because old positions fall out of the log.
 // After "position-lost" or "position-compacted", drop what you have built and watch with after "".
 func (c *Client) Watch(ctx context.Context, prefix, after string, handle BatchHandler) error {
-	node := int(c.preferredNode.Load())
+	node := int(c.reader.Load())
 	for {
 		query := fields{"prefix": prefix, "bytes": "base64", "after": after}
 		if after == "" {
@@ -225,6 +384,7 @@ func readBatches(stream io.ReadCloser, handle BatchHandler) error {
 			Position string
 			Step     string
 		}
+		// With 503, the node stops, is overloaded, or can't confirm that it is current ("not-in-step").
 		if decoder.Decode(&line) != nil || line.Status == 503 {
 			return nil
 		}
@@ -375,7 +535,10 @@ type request struct {
 	timeout        time.Duration
 	idempotencyKey string
 	minPosition    string
+	readLevel      string
 }
+
+func (r request) isWrite() bool { return r.method != "GET" && r.path != "/mget" }
 
 type response struct {
 	node   int
@@ -387,21 +550,49 @@ type response struct {
 	wasConnected bool
 }
 
+func (r response) positionOfKey() string { return strings.Trim(r.header.Get("ETag"), `"`) }
+
+// post sends input as JSON, and parses the answer into output.
+func (c *Client) post(ctx context.Context, path string, query fields, input, output any) error {
+	body, err := json.Marshal(input)
+	if err != nil {
+		return err
+	}
+	header := fields{"Content-Type": "application/json"}
+	answer, err := c.call(ctx, request{method: "POST", path: path, query: query, header: header, body: body})
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(answer.body, output)
+}
+
 func (c *Client) call(ctx context.Context, r request) (response, error) {
-	return c.callFrom(ctx, int(c.preferredNode.Load()), r)
+	if r.isWrite() {
+		return c.callFrom(ctx, int(c.writer.Load()), r)
+	}
+	return c.callFrom(ctx, int(c.reader.Load()), r)
 }
 
 // callFrom tries the nodes in turn until one gives a final answer, or the time is up.
-func (c *Client) callFrom(ctx context.Context, node int, r request) (response, error) {
+func (c *Client) callFrom(ctx context.Context, firstNode int, r request) (response, error) {
 	if len(c.urls) == 0 {
 		return response{}, errors.New("the client has no URL")
 	}
-	isWrite := r.method != "GET"
+	isWrite := r.isWrite()
 	if isWrite {
 		// All attempts carry the same key, so the cluster carries out the write at most once.
 		r.idempotencyKey = randomID()
-	} else if r.path != "/watch" || r.query["after"] == "" {
-		r.minPosition = c.lastPosition()
+	} else {
+		if r.readLevel, _ = ctx.Value(readLevelKey{}).(string); r.readLevel == "" {
+			r.readLevel = c.Read
+		}
+		// At every level, the node waits until it has all that this client has seen.
+		if r.path != "/watch" || r.query["after"] == "" {
+			r.minPosition = c.lastPosition()
+		}
+		if r.path != "/watch" {
+			c.checkFirstNode(r)
+		}
 	}
 	if r.timeout == 0 {
 		r.timeout = c.Timeout
@@ -410,12 +601,17 @@ func (c *Client) callFrom(ctx context.Context, node int, r request) (response, e
 	mayHaveHappened := false
 	lastErr := context.DeadlineExceeded
 
-	for ; ctx.Err() == nil && time.Since(started) < r.timeout; node++ {
+	for node := firstNode; ctx.Err() == nil && time.Since(started) < r.timeout; node++ {
 		node %= len(c.urls)
 		answer, err := c.send(ctx, c.urls[node], r, silenceAfter(time.Since(started), r.timeout))
 		if isSettled(err) {
 			answer.node = node
-			c.preferredNode.Store(int32(node))
+			if isWrite {
+				c.writer.Store(int32(node))
+			} else if node != firstNode || r.path == "/watch" {
+				// A read that has not moved leaves this alone, or it could undo a return to the first URL.
+				c.reader.Store(int32(node))
+			}
 			c.notePosition(answer.header.Get("Shiplog-Position"))
 			return answer, err
 		}
@@ -438,6 +634,29 @@ func (c *Client) callFrom(ctx context.Context, node int, r request) (response, e
 		return response{}, &Error{Code: "outcome-unknown", Detail: detail, cause: lastErr}
 	}
 	return response{}, lastErr
+}
+
+// checkFirstNode repeats a read at the first URL in the background, and sends later reads there if it succeeds.
+func (c *Client) checkFirstNode(r request) {
+	c.returnCheckMutex.Lock()
+	defer c.returnCheckMutex.Unlock()
+	if c.reader.Load() == 0 || time.Now().Before(c.nextReturnCheck) {
+		return
+	}
+	c.nextReturnCheck = time.Now().Add(returnCheckInterval)
+	// A node that is cut off would pass the check at the level "any".
+	if r.readLevel == "any" {
+		r.readLevel = "current"
+	}
+	// List changes its query while the check runs.
+	query := fields{}
+	r.query.copyTo(query)
+	r.query = query
+	go func() {
+		if _, err := c.send(context.Background(), c.urls[0], r, firstSilence); isSettled(err) {
+			c.reader.Store(0)
+		}
+	}()
 }
 
 // send makes one attempt, which fails if the node is silent for too long.
@@ -468,13 +687,13 @@ func (c *Client) send(ctx context.Context, base string, r request, silence time.
 	if received.StatusCode == 200 {
 		return answer, nil
 	}
-	return answer, errorOf(received.StatusCode, answer.body)
+	return answer, errorOf(received, answer.body)
 }
 
 func (c *Client) roundTrip(ctx context.Context, base string, r request) (*http.Response, error) {
 	query := url.Values{}
 	r.query.copyTo(query)
-	fields{"min": r.minPosition}.copyTo(query)
+	fields{"min": r.minPosition, "read": r.readLevel}.copyTo(query)
 	target := strings.TrimSuffix(base, "/") + r.path
 	if len(query) > 0 {
 		target += "?" + query.Encode()
@@ -537,6 +756,14 @@ func isSettled(err error) bool {
 	return err == nil || CodeOf(err) == "not-found" || CodeOf(err) == "precondition-failed"
 }
 
+// existence turns the error "not-found" into false.
+func existence(err error) (bool, error) {
+	if CodeOf(err) == "not-found" {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 func leavesOutcomeOpen(err error) bool {
 	refusal, isAnswer := err.(*Error)
 	return !isAnswer || (refusal.Status >= 500 && refusal.Status != 503 && refusal.Status != 507)
@@ -566,28 +793,34 @@ func silenceAfter(elapsed, timeout time.Duration) time.Duration {
 	return silence
 }
 
-func errorOf(status int, body []byte) *Error {
+func errorOf(received *http.Response, body []byte) *Error {
+	status := received.StatusCode
 	var problem Error
 	if json.Unmarshal(body, &problem) != nil || problem.Code == "" {
 		problem.Code = "peer-protocol"
 		problem.Detail = fmt.Sprintf("got status %d from a server that is no node", status)
 	}
 	problem.Status = status
+	if seconds, err := strconv.Atoi(received.Header.Get("Retry-After")); err == nil {
+		problem.RetryAfter = time.Duration(seconds) * time.Second
+	}
 	return &problem
 }
 
 // jsonEntry is a key as nodes send it. Text is in Value, other bytes are in Base64.
 type jsonEntry struct {
-	Key, Value, Deleted string
-	Base64              []byte
+	Key, Value, Deleted, Position string
+	Base64                        []byte
 }
 
 func (j jsonEntry) entry() Entry {
 	if j.Base64 != nil {
-		return Entry{Key: j.Key, Value: j.Base64}
+		return Entry{Key: j.Key, Value: j.Base64, Position: j.Position}
 	}
-	return Entry{Key: j.Key, Value: []byte(j.Value), Deleted: j.Deleted != ""}
+	return Entry{Key: j.Key, Value: []byte(j.Value), Deleted: j.Deleted != "", Position: j.Position}
 }
+
+func (f fields) Set(name, value string) { f[name] = value }
 
 func (f fields) copyTo(target interface{ Set(name, value string) }) {
 	for name, value := range f {
@@ -600,6 +833,15 @@ func (f fields) copyTo(target interface{ Set(name, value string) }) {
 func pathOf(call, key string) string { return "/" + call + "/" + url.PathEscape(key) }
 
 func durationOf(duration time.Duration) string { return fmt.Sprintf("%dms", duration.Milliseconds()) }
+
+func ttlOf(ttl time.Duration) string {
+	if ttl == 0 {
+		return "never"
+	}
+	return durationOf(ttl)
+}
+
+func decimal(number int64) string { return strconv.FormatInt(number, 10) }
 
 func heartbeatOf(header http.Header) time.Duration {
 	if announced, err := time.ParseDuration(header.Get("Shiplog-Heartbeat") + "s"); err == nil {
@@ -664,6 +906,21 @@ func main() {
 		fmt.Println("list:", strings.TrimPrefix(entry.Key, prefix), len(entry.Value))
 		return nil
 	}))
+
+	claim, err := db.SetIf(ctx, prefix+"request", []byte("running"), time.Minute, IfAbsent())
+	check(err)
+	finish := SetOp(prefix+"request", []byte("done"), time.Minute).If(IfPosition(claim))
+	_, err = db.Batch(ctx, finish, DeleteOp(prefix+"logo"))
+	check(err)
+	entries, err := db.GetMany(WithRead(ctx, "2s"), prefix+"request", prefix+"logo")
+	check(err)
+	if entries[1] == nil {
+		fmt.Printf("batch: %s and no logo\n", entries[0].Value)
+	}
+
+	logins, err := db.IncrWindow(ctx, prefix+"logins", 1, time.Minute, 5)
+	check(err)
+	fmt.Println("rate limit:", logins, "of 5")
 
 	check(db.WithLock(ctx, prefix+"lock", 30*time.Second, func(context.Context, Fence) error {
 		fmt.Println("lock: held")

@@ -22,6 +22,8 @@ import uuid
 
 # A call leaves a silent node after this long. Later attempts wait longer, so a slow node can still answer.
 FIRST_SILENCE_SECONDS = 2
+# While reads go to another node, the client checks this often whether the first URL is healthy again.
+RETURN_CHECK_SECONDS = 3
 # A watch leaves a node after three missed heartbeats. This interval applies if the node announces none.
 HEARTBEAT_SECONDS = 5
 # A holder trusts its lock for this share of the TTL, because the cluster's clock may run faster than its own.
@@ -30,18 +32,26 @@ LOCK_POLL_SECONDS = 0.5
 IDLE_CONNECTIONS_MAX = 16
 # A response that was cut off raises one of these errors. ValueError stands for half a line of JSON.
 BROKEN_RESPONSE = (OSError, http.client.HTTPException, ValueError)
+JSON_BODY = {"Content-Type": "application/json"}
+
+# `position` is that of the key's last write. Pass it as `if_position` to write only if the key is unchanged.
+Entry = collections.namedtuple("Entry", "value position")
 
 
 class ShiplogError(Exception):
     """`code` is the code of a node's error, `timeout`, `lock-held`, `lock-lost` or `outcome-unknown`.
 
     After `outcome-unknown` a write may have happened, or may still happen. After any other code it has not.
+    After `limit-reached`, `retry_after` has the seconds until the counter expires, if it does.
+    If a batch fails at one of its operations, `operation` has that index.
     """
 
-    def __init__(self, code, detail, status=None):
+    def __init__(self, code, detail, status=None, retry_after=None, operation=None):
         super().__init__(f"{code}: {detail}")
         self.code = code
         self.status = status
+        self.retry_after = retry_after
+        self.operation = operation
 
 
 class Client:
@@ -50,43 +60,90 @@ class Client:
     Keys are str. Values are bytes, and `set` also takes str. Durations are seconds.
     `ack` applies to all writes but those of locks; by default the cluster decides.
     `ca_file` names the CA of the nodes' certificates; by default the system's CAs apply.
+    `read` is the read level: "current", "step", "any", or a bound on the data's age such as "2s". By default
+    the node decides. Each method that reads takes a `read` of its own.
+
+    A write with `if_absent` or `if_position` raises `precondition-failed` if that condition is false.
     """
 
-    def __init__(self, urls, token=None, timeout=15, ack=None, ca_file=None):
+    def __init__(self, urls, token=None, timeout=15, ack=None, ca_file=None, read=None):
         self._nodes = [_Node(url, ca_file) for url in urls]
         if not self._nodes or any(node.url.scheme not in ("http", "https") for node in self._nodes):
             raise ValueError("expected a list of URLs that begin with http:// or https://")
         self._headers = {"Authorization": f"Bearer {token.strip()}"} if token else {}
         self._timeout = timeout
         self._ack = ack
-        self._preferred_node = 0
+        self._read = read
+        self._reader = self._writer = 0
+        self._next_return_check = 0
         self._position = None
         self._position_mutex = threading.Lock()
 
-    def get(self, key):
+    def get(self, key, read=None):
         """Returns the value, or None if the key does not exist."""
+        entry = self.entry(key, read)
+        return entry.value if entry else None
+
+    def entry(self, key, read=None):
+        """Returns an Entry, or None if the key does not exist."""
         with _ignoring("not-found"):
-            return self._call("GET", _path("get", key)).body
+            response = self._call("GET", _path("get", key), {"read": read})
+            return Entry(response.body, _position_of_key(response))
         return None
 
-    def set(self, key, value, ttl=None):
-        body = value.encode() if isinstance(value, str) else memoryview(value).tobytes()
-        self._call("PUT", _path("set", key), {"ttl": _duration(ttl), "ack": self._ack}, body)
+    def get_many(self, keys, read=None):
+        """Reads up to 4,096 keys at one position. Returns an Entry for each, or None if it does not exist."""
+        if not keys:
+            return []
+        body = json.dumps({"keys": keys}).encode()
+        response = self._call("POST", "/mget", {"bytes": "base64", "read": read}, body, JSON_BODY)
+        found = json.loads(response.body)["values"]
+        return [Entry(_value_of(each), each["position"]) if "position" in each else None for each in found]
 
-    def delete(self, key):
+    def set(self, key, value, ttl=None, if_absent=False, if_position=None):
+        """Returns the position of the write, or None with ack="memory"."""
+        query = {"ttl": _duration(ttl), "ack": self._ack}
+        condition = _condition(if_position, if_absent)
+        return _position_of_key(self._call("PUT", _path("set", key), query, _bytes_of(value), condition))
+
+    def delete(self, key, if_position=None):
         """Returns whether the key existed."""
         with _ignoring("not-found"):
-            self._call("DELETE", _path("del", key), {"ack": self._ack})
+            self._call("DELETE", _path("del", key), {"ack": self._ack}, headers=_condition(if_position))
             return True
         return False
 
-    def incr(self, key, by=1):
-        """Adds to a counter exactly once, and returns the new number."""
-        return int(self._call("POST", _path("incr", key), {"by": by, "ack": self._ack}).body)
+    def touch(self, key, ttl, if_position=None):
+        """Gives a key a new TTL, or none if `ttl` is None. Returns whether the key exists."""
+        query = {"ttl": _duration(ttl) or "never", "ack": self._ack}
+        with _ignoring("not-found"):
+            self._call("POST", _path("touch", key), query, headers=_condition(if_position))
+            return True
+        return False
 
-    def list(self, prefix):
+    def incr(self, key, by=1, window=None, max=None):
+        """Adds to a counter exactly once, and returns the new number.
+
+        The counter expires `window` after its first increment. Raises `limit-reached`, and adds nothing, if
+        the number would exceed `max`.
+        """
+        query = {"by": by, "window": _duration(window), "max": max, "ack": self._ack}
+        return int(self._call("POST", _path("incr", key), query).body)
+
+    def batch(self, operations):
+        """Applies all operations or none. Returns a dict for each, with `outcome` and `position`.
+
+        An operation is a dict as `POST /batch` takes it, such as {"set": key, "value": b"1", "ifAbsent": True},
+        {"del": key}, {"touch": key, "ttl": 60}, {"incr": key, "by": 1} or {"check": key, "ifMatch": position}.
+        The result of an increment also has the new number, as `value`.
+        """
+        body = json.dumps({"operations": [_json_operation(each) for each in operations]}).encode()
+        results = json.loads(self._call("POST", "/batch", {"ack": self._ack}, body, JSON_BODY).body)["results"]
+        return [{**each, "value": int(each["value"])} if "value" in each else each for each in results]
+
+    def list(self, prefix, read=None):
         """Yields (key, value) for each key that begins with `prefix`, in order."""
-        query = {"prefix": prefix, "values": "true", "bytes": "base64"}
+        query = {"prefix": prefix, "values": "true", "bytes": "base64", "read": read}
         while True:
             page = json.loads(self._call("GET", "/keys", query, headers={"Accept": "application/json"}).body)
             for entry in page["keys"]:
@@ -95,7 +152,7 @@ class Client:
                 return
             query["after"] = page["next"]
 
-    def watch(self, prefix, after=None):
+    def watch(self, prefix, after=None, read=None):
         """Yields (position, changes) without end. A change is (key, value); a deleted key has the value None.
 
         Without `after`, the first changes are the keys as they are. Each later change comes once and in
@@ -103,10 +160,10 @@ class Client:
         `after`. Save it also if there are no changes, because old positions fall out of the log.
         After `position-lost` or `position-compacted`, drop what you have built and watch without `after`.
         """
-        node = self._preferred_node
+        node = self._reader
         while True:
             start = {"after": after} if after else {"initial": "true"}
-            query = {"prefix": prefix, "bytes": "base64", **start}
+            query = {"prefix": prefix, "bytes": "base64", "read": read, **start}
             response = self._call("GET", "/watch", query, first_node=node)
             with response:
                 for after, changes in _batches_of(response):
@@ -132,21 +189,28 @@ class Client:
 
     def _call(self, method, path, query=(), body=None, headers=(), timeout=None, first_node=None):
         """Tries the nodes in turn until one gives a final answer, or the time is up."""
-        is_write = method != "GET"
+        is_write = method != "GET" and path != "/mget"
         query = dict(query)
         headers = {**self._headers, **dict(headers)}
         if is_write:
             # All attempts carry the same key, so the cluster carries out the write at most once.
             headers["Idempotency-Key"] = str(uuid.uuid4())
-            headers["Content-Type"] = "application/octet-stream"
-        elif path != "/watch" or "initial" in query:
-            query["min"] = self._position
+            headers.setdefault("Content-Type", "application/octet-stream")
+        else:
+            query["read"] = query.get("read") or self._read
+            # At every level, the node waits until it has all that this client has seen.
+            if path != "/watch" or "initial" in query:
+                query["min"] = self._position
+            if path != "/watch":
+                self._check_first_node(method, path, query, body, headers)
+        if first_node is None:
+            first_node = self._writer if is_write else self._reader
         started = time.monotonic()
         deadline = started + (self._timeout if timeout is None else timeout)
         may_have_happened = False
         error = ShiplogError("timeout", "no time was left for an attempt")
 
-        for node in itertools.count(self._preferred_node if first_node is None else first_node):
+        for node in itertools.count(first_node):
             now = time.monotonic()
             if now >= deadline:
                 break
@@ -159,10 +223,15 @@ class Client:
                 error = ShiplogError("timeout", f"no answer from {self._nodes[node].url.hostname}: {failure}")
                 _pause()
                 continue
-            error = None if response.status == 200 else _error_of(response.status, response.body)
+            error = _error_in(response)
             if error is None or error.code in ("not-found", "precondition-failed"):
                 # These answers settle the outcome, because a repeated write gets the answer of the first.
-                self._preferred_node = response.node = node
+                response.node = node
+                if is_write:
+                    self._writer = node
+                elif node != first_node or path == "/watch":
+                    # A read that has not moved leaves this alone, or it could undo a return to the first URL.
+                    self._reader = node
                 self._note_position(response.getheader("Shiplog-Position"))
                 if error:
                     raise error
@@ -177,6 +246,22 @@ class Client:
         if may_have_happened:
             raise ShiplogError("outcome-unknown", f"the write may have happened ({error})") from error
         raise error
+
+    def _check_first_node(self, method, path, query, body, headers):
+        """Repeats a read at the first URL in the background, and sends later reads there if it succeeds."""
+        if self._reader == 0 or time.monotonic() < self._next_return_check:
+            return
+        self._next_return_check = time.monotonic() + RETURN_CHECK_SECONDS
+        # A node that is cut off would pass the check at the level "any".
+        query = {**query, "read": "current" if query["read"] == "any" else query["read"]}
+
+        def check():
+            with contextlib.suppress(_NoAnswer):
+                error = _error_in(_send(self._nodes[0], method, path, query, body, headers, FIRST_SILENCE_SECONDS))
+                if error is None or error.code == "not-found":
+                    self._reader = 0
+
+        threading.Thread(target=check, daemon=True).start()
 
     def _note_position(self, position):
         with self._position_mutex:
@@ -340,6 +425,7 @@ def _batches_of(response):
     with contextlib.suppress(*BROKEN_RESPONSE):
         for index, text in enumerate(response):
             line = json.loads(text)
+            # The node stops, is overloaded, or can't confirm that it is current (`not-in-step`).
             if line.get("status") == 503:
                 return
             if "status" in line:
@@ -365,10 +451,17 @@ def _is_worth_a_retry(error, is_write):
     return error.status in (307, 408) or (error.status >= 500 and error.status != 507)
 
 
-def _error_of(status, body):
+def _error_in(response):
+    if response.status == 200:
+        return None
+    seconds = response.getheader("Retry-After", "")
+    return _error_of(response.status, response.body, int(seconds) if seconds.isdecimal() else None)
+
+
+def _error_of(status, body, retry_after=None):
     try:
         problem = json.loads(body)
-        return ShiplogError(problem["code"], problem["detail"], status)
+        return ShiplogError(problem["code"], problem["detail"], status, retry_after, problem.get("operation"))
     except (ValueError, KeyError, TypeError):
         return ShiplogError("peer-protocol", f"got status {status} from a server that is no node", status)
 
@@ -388,6 +481,31 @@ def _path(call, key):
 
 def _duration(seconds):
     return None if seconds is None else f"{round(seconds * 1000)}ms"
+
+
+def _condition(if_position, if_absent=False):
+    headers = {"If-None-Match": "*"} if if_absent else {}
+    return headers if if_position is None else {**headers, "If-Match": f'"{if_position}"'}
+
+
+def _json_operation(operation):
+    fields = dict(operation)
+    if "value" in fields:
+        fields["base64"] = base64.b64encode(_bytes_of(fields.pop("value"))).decode()
+    for name in fields.keys() & {"ttl", "window"}:
+        fields[name] = _duration(fields[name]) or "never"
+    # As JSON numbers, large ones would be rounded.
+    for name in fields.keys() & {"by", "max"}:
+        fields[name] = str(fields[name])
+    return fields
+
+
+def _bytes_of(value):
+    return value.encode() if isinstance(value, str) else memoryview(value).tobytes()
+
+
+def _position_of_key(response):
+    return response.getheader("ETag", "").strip('"') or None
 
 
 def _value_of(entry):
@@ -416,6 +534,12 @@ def _tour(urls):
     print("counter:", db.incr(prefix + "visits", by=2))
     for key, value in db.list(prefix):
         print("list:", key.removeprefix(prefix), len(value))
+
+    claim = db.set(prefix + "request", "running", ttl=60, if_absent=True)
+    db.batch([{"set": prefix + "request", "value": "done", "ttl": 60, "ifMatch": claim}, {"del": prefix + "logo"}])
+    request, logo = db.get_many([prefix + "request", prefix + "logo"], read="2s")
+    print("batch:", request.value.decode(), "and", "a logo" if logo else "no logo")
+    print("rate limit:", db.incr(prefix + "logins", window=60, max=5), "of 5")
 
     with db.lock(prefix + "lock") as lock:
         lock.check()

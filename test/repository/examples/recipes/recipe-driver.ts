@@ -50,6 +50,37 @@ export interface ClientOptions {
   readonly urls: readonly string[];
   readonly token?: string;
   readonly timeoutMs?: number;
+  readonly read?: string;
+}
+
+/** A write of one key, alone or in a batch. Only a batch has `check`. */
+export interface Write {
+  readonly call: 'setIf' | 'delete' | 'touch' | 'incr' | 'check';
+  readonly key: string;
+  readonly hex?: string;
+  readonly ttlMs?: number;
+  readonly windowMs?: number;
+  readonly max?: number;
+  readonly ifAbsent?: true;
+  readonly ifPosition?: string;
+}
+
+/** A batch gives each increment's number, and each other operation's outcome. */
+export type Command =
+  | Write
+  | { readonly call: 'batch'; readonly operations: readonly Write[] }
+  | { readonly call: 'entry' | 'list'; readonly key: string; readonly read?: string }
+  | { readonly call: 'getMany'; readonly keys: readonly string[]; readonly read?: string };
+
+/** What the scenario needs of a client in any language. */
+export interface Driver {
+  /** Resolves to the result, or to `{ error: CODE }` with the error's `operation` and `retryAfterS`, if any. */
+  run(command: Command): Promise<unknown>;
+  kill(): Promise<void>;
+}
+
+export function failureOf(error: string, details: object = {}): object {
+  return { error, ...Object.fromEntries(Object.entries(details).filter(([, value]) => value != null)) };
 }
 
 /** A key and its value in hexadecimal. A deleted key has null. */
@@ -68,7 +99,7 @@ export interface RunningCommand<Event> {
   readonly ended: Promise<unknown>;
 }
 
-export class RecipeDriver {
+export class RecipeDriver implements Driver {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>;
   readonly #exited: Promise<unknown>;
   readonly #commands: { events: unknown[]; end: (outcome: unknown) => void }[] = [];
@@ -79,11 +110,15 @@ export class RecipeDriver {
     });
     this.#exited = once(this.#child, 'close');
     createInterface(this.#child.stdout).on('line', (line) => {
-      const { id, event, error, result } = JSON.parse(line);
+      const { id, event, error, details, result } = JSON.parse(line);
       const command = this.#commands[id]!;
-      if (event === undefined) command.end(error === undefined ? result : { error });
+      if (event === undefined) command.end(error === undefined ? result : failureOf(error, details));
       else command.events.push(event);
     });
+  }
+
+  run(command: Command): Promise<unknown> {
+    return this.#start(command).ended;
   }
 
   call(call: 'get' | 'delete' | 'incr' | 'list', key: string): Promise<unknown> {
@@ -94,8 +129,8 @@ export class RecipeDriver {
     return this.#start({ call: 'set', key, hex, ttlMs }).ended;
   }
 
-  watch(prefix: string, after?: string): RunningCommand<Batch> {
-    return this.#start({ call: 'watch', key: prefix, after });
+  watch(prefix: string, after?: string, read?: string): RunningCommand<Batch> {
+    return this.#start({ call: 'watch', key: prefix, after, read });
   }
 
   /** Holds the lock until `release` is called or the lock is lost. The only event is the acquisition. */

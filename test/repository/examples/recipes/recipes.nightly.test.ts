@@ -1,6 +1,7 @@
 /** These tests run the recipes for Python and Go against a real pair, and against scripted rare answers. */
 import { expect } from 'chai';
 import { execFile } from 'node:child_process';
+import type { ServerResponse } from 'node:http';
 import { promisify } from 'node:util';
 import { connect as connectClient } from '../../../../lib/client/index.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../../../support/cluster.ts';
@@ -79,6 +80,8 @@ describe('the recipes', () => {
           'list: greeting 5',
           'list: logo 4',
           'list: visits 1',
+          'batch: done and no logo',
+          'rate limit: 1 of 5',
           'lock: held',
           'watch: visits deleted',
         ]);
@@ -209,6 +212,81 @@ describe('the recipes', () => {
         });
       });
 
+      describe('a read', () => {
+        const notInStep = problem(503, 'not-in-step');
+
+        it("has its own level or the client's, and at each level the latest position", async () => {
+          const node = await scripted(success('{"keys":[],"values":[]}', '1.abcd-4'));
+          const db = connect({ urls: [node.url], read: '2s' });
+          await db.set('a', '');
+          for (const level of [{}, { read: 'any' }]) {
+            await db.run({ call: 'entry', key: 'a', ...level });
+            await db.run({ call: 'getMany', keys: ['a'], ...level });
+            await db.run({ call: 'list', key: 'a', ...level });
+          }
+          db.watch('a', undefined, 'step');
+          await eventually(() => node.requests.length > 7);
+          expect(node.requests.slice(0, 8).map(({ query }) => [query['read'], query['min']])).to.deep.equal([
+            [undefined, undefined],
+            ...['2s', '2s', '2s', 'any', 'any', 'any', 'step'].map((level) => [level, '1.abcd-4']),
+          ]);
+        });
+
+        it('of many keys is no write, so its outcome is never unknown', async () => {
+          const node = await scripted(problem(504, 'timeout'), problem(401, 'token-required'));
+          const outcome = await connect({ urls: [node.url] }).run({ call: 'getMany', keys: ['a'] });
+          expect(outcome).to.deep.equal({ error: 'token-required' });
+          expect(node.requests[0]!.headers).not.to.have.property('idempotency-key');
+        });
+
+        it("leaves a node that can't meet its bound, and returns once that node is healthy", async () => {
+          const [first, second] = [await scripted(notInStep), await scripted(success('second'))];
+          const db = connect({ urls: [first.url, second.url], read: '2s' });
+          const isReadFrom = async (name: string): Promise<boolean> =>
+            (await db.call('get', 'a')) === hexOf(name);
+          for (let count = 0; count < 20; count += 1) expect(await isReadFrom('second')).to.equal(true);
+          expect(first.requests.length, 'the first read, and a check now and then').to.be.below(10);
+
+          first.script = [success('first')];
+          await eventually(() => isReadFrom('first'));
+          expect(await isReadFrom('first')).to.equal(true);
+        });
+
+        it('stays at the first URL when a slow read ends at another node', async () => {
+          const held: ServerResponse[] = [];
+          const first = await scripted(notInStep, success('first'));
+          const second = await scripted(
+            success('second'),
+            (response) => held.push(response),
+            success('second'),
+          );
+          const db = connect({ urls: [first.url, second.url] });
+          await db.call('get', 'a');
+          const slow = db.call('get', 'a');
+          await eventually(() => held.length > 0);
+          await eventually(async () => (await db.call('get', 'a')) === hexOf('first'));
+          success('second')(held[0]!);
+          await slow;
+          expect(await db.call('get', 'a')).to.equal(hexOf('first'));
+        });
+
+        it('at the level any returns only to a first URL that is current', async () => {
+          const first = await scripted(notInStep);
+          const db = connect({ urls: [first.url, (await scripted(success(''))).url], read: 'any' });
+          await db.call('get', 'a');
+          await db.call('get', 'a');
+          await eventually(() => first.requests.length > 1);
+          expect(first.requests.map(({ query }) => query['read'])).to.deep.equal(['any', 'current']);
+        });
+
+        it('stays at the first URL if only writes have to go elsewhere', async () => {
+          const first = await scripted(problem(307, 'not-primary'), success('first'));
+          const db = connect({ urls: [first.url, (await scripted(success('second'))).url] });
+          await db.set('a', '');
+          expect(await db.call('get', 'a')).to.equal(hexOf('first'));
+        });
+      });
+
       describe('a watch', () => {
         const start = { position: '1.abcd-7' };
 
@@ -232,6 +310,12 @@ describe('the recipes', () => {
           'warns that it is cut off': stream([start, { ...start, step: 'alone' }], {
             'shiplog-heartbeat': '999',
           }),
+          "can't confirm that it is current": stream(
+            [start, { status: 503, code: 'not-in-step', detail: '' }],
+            {
+              'shiplog-heartbeat': '999',
+            },
+          ),
           stops: stream([start, { status: 503, code: 'stopping', detail: '', position: '1.abcd-9' }]),
         };
         for (const [reason, answer] of Object.entries(reasonsToLeave)) {
