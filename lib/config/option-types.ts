@@ -94,6 +94,18 @@ export function text(expected: string, pattern: RegExp): OptionType<string> {
   return optionType(expected, (raw) => (typeof raw === 'string' && pattern.test(raw) ? raw : REFUSED));
 }
 
+/** Accepts only the spelling that browsers send in an Origin header, because no other would ever match. */
+export function webOrigin(): OptionType<string> {
+  return optionType(
+    'an origin such as "https://shop.example.com" or "http://localhost:3000": in lower case, and without ' +
+      'a wildcard, a default port, a path or a final slash',
+    (raw) =>
+      typeof raw === 'string' && /^https?:\/\/[\w.:[\]-]+$/.test(raw) && URL.parse(raw)?.origin === raw
+        ? raw
+        : REFUSED,
+  );
+}
+
 const URL_START = /^[\w+]+:\/\//;
 
 /**

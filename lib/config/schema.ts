@@ -28,6 +28,7 @@ import {
   restoreOrder,
   size,
   text,
+  webOrigin,
 } from './option-types.ts';
 
 const DAY_MS = 86_400_000;
@@ -147,6 +148,13 @@ export const OPTIONS = {
     description:
       'Host headers to accept on writes, and without tokens also on reads, besides loopback names ' +
       "and the node's own name",
+  }),
+  allowedOrigins: option({
+    type: listOf(webOrigin()),
+    fallback: [],
+    group: 'node',
+    live: true,
+    description: 'origins whose web pages may read and watch keys, such as https://shop.example.com',
   }),
   replicaWrites: option({
     type: oneOf('forward', 'redirect', 'reject'),

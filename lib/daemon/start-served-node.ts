@@ -1,4 +1,5 @@
 /** Wires a node to its Redis support and its HTTP listener, for `shiplog serve` and the embedded replica. */
+import type { IncomingMessage } from 'node:http';
 import { resolve } from 'node:path';
 import { restoreTable } from '../archive/restore/restore-archive.ts';
 import { BodyBudget } from '../base/body-budget.ts';
@@ -12,6 +13,7 @@ import { HttpListener } from '../http/connection/listener.ts';
 import { OpenStreams } from '../http/connection/open-streams.ts';
 import { CallAccounting } from '../http/data/call-accounting.ts';
 import { DataCalls } from '../http/data/data-calls.ts';
+import { hasLostOrigin } from '../http/middleware/cross-origin-reads.ts';
 import { SlowCalls } from '../http/traffic/slow-calls.ts';
 import { TrafficMeter } from '../http/traffic/traffic-meter.ts';
 import type { LiveNodeOptions } from '../node/live-options.ts';
@@ -122,9 +124,11 @@ export async function startServedNode({
   const extension = redisCalls(redis);
   const calls = new DataCalls({ node, extension, accounting, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
-  const guardOf = ({ allowedHosts }: Config): WriteGuard =>
-    new WriteGuard([...allowedHosts, config.host, new URL(advertiseUrl).host]);
+  const guardOf = ({ allowedHosts, allowedOrigins }: Config): WriteGuard =>
+    new WriteGuard([...allowedHosts, config.host, new URL(advertiseUrl).host], allowedOrigins);
   let guard = guardOf(config);
+  const mayStream = (request: IncomingMessage): boolean =>
+    access.allowsStill(request) && !hasLostOrigin(request, guard);
   let { bodyIdleMs } = config;
   const app = createApp({
     node,
@@ -190,6 +194,7 @@ export async function startServedNode({
       node.reconfigure(live);
       slowCalls.thresholdMs = changed.slowCallMs;
       guard = guardOf(changed);
+      streams.cutUnless(mayStream);
       bodyIdleMs = changed.bodyIdleMs;
     },
     applyTokens: (changed) => {
@@ -198,7 +203,7 @@ export async function startServedNode({
       peerTokens = peerTokensIn(changed);
       live = { ...live, quotas: quotasOf(changed) };
       node.reconfigure(live);
-      streams.cutUnless((request) => access.allowsStill(request));
+      streams.cutUnless(mayStream);
       listener.cutUnless((request) => access.allowsStill(request));
     },
     applyTls: (changed) => {

@@ -11,9 +11,33 @@ import {
   nodeUrl,
   path,
   size,
+  webOrigin,
 } from '../../lib/config/option-types.ts';
 
 const KIB = 1024;
+
+describe('an origin', () => {
+  for (const origin of ['https://shop.example.com', 'http://localhost:3000', 'http://[::1]:8080']) {
+    it(`may be ${origin}`, () => expect(webOrigin()(origin)).to.equal(origin));
+  }
+
+  const malformed = [
+    '*',
+    'null',
+    'https://*.example.com',
+    'shop.example.com',
+    'https://shop.example.com/',
+    'https://shop.example.com/cart',
+    'https://Shop.example.com',
+    'https://shop.example.com:443',
+    'https://ann@shop.example.com',
+    'ws://shop.example.com',
+    7,
+  ];
+  for (const origin of malformed) {
+    it(`may not be ${origin}`, () => expect(webOrigin()(origin)).to.be.instanceOf(Refusal));
+  }
+});
 
 describe('option types', () => {
   const accepted = [

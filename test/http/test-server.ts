@@ -30,6 +30,7 @@ export interface TestServerOptions {
   readonly app?: Partial<Omit<AppOptions, 'bodyIdleMs'>> & {
     readonly largeAnswers?: BodyBudget;
     readonly allowedHosts?: readonly string[];
+    readonly allowedOrigins?: readonly string[];
     readonly bodyIdleMs?: number;
   };
   readonly limits?: Partial<ListenerLimits>;
@@ -106,7 +107,7 @@ export class TestServer {
       requestBodies,
       ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }),
     });
-    const guard = new WriteGuard(app.allowedHosts ?? []);
+    const guard = new WriteGuard(app.allowedHosts ?? [], app.allowedOrigins);
     const application = createApp({
       addedRoutes: redis ? redisRoutes(redis, clock) : [],
       node,

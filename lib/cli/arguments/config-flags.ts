@@ -50,6 +50,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   archiveRetention: 'duration',
   restore: 'json',
   allowedHosts: 'host,host',
+  allowedOrigins: 'origin,origin',
   queueKeys: 'pattern,pattern',
   replicaWrites: 'what',
   evict: 'prefix=size',

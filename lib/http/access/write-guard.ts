@@ -7,6 +7,8 @@
  *   own domain at this node's address.
  *
  * After such a rebinding, the page can also read the responses. So a node without tokens checks the Host of reads too.
+ *
+ * The guard also knows the origins whose pages may read (see middleware/cross-origin-reads.ts).
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP, isIPv6 } from 'node:net';
@@ -17,24 +19,33 @@ import { Grant } from './grant.ts';
 
 export class WriteGuard {
   readonly #allowed: ReadonlySet<string>;
+  readonly #allowedOrigins: ReadonlySet<string>;
 
   /**
    * @param allowedHosts `name` or `name:port`; a name without a port stands for all its ports. Loopback
    * names are always allowed.
+   * @param allowedOrigins spelled as in an Origin header.
    */
-  constructor(allowedHosts: readonly string[]) {
+  constructor(allowedHosts: readonly string[], allowedOrigins: readonly string[] = []) {
     // A Host header has an IPv6 address in brackets, and the configuration has it without them.
     this.#allowed = new Set(allowedHosts.map((host) => (isIPv6(host) ? `[${host}]` : host).toLowerCase()));
+    this.#allowedOrigins = new Set(allowedOrigins);
+  }
+
+  listsOrigin(origin: string | undefined): boolean {
+    return origin !== undefined && this.#allowedOrigins.has(origin);
   }
 
   /**
    * @param authority see `RequestTarget.authority`.
+   * @param isCrossOriginRead true if a page of a listed origin reads. Its POST is then no foreign write.
    * @throws ShiplogError `foreign-host` or `foreign-origin`.
    */
   check(
     { method, headers }: Pick<IncomingMessage, 'method' | 'headers'>,
     authority: string | undefined,
     grant: Grant,
+    isCrossOriginRead = false,
   ): void {
     if (isRead(method)) {
       if (grant !== Grant.ANONYMOUS) return;
@@ -45,6 +56,7 @@ export class WriteGuard {
     }
     if (authority !== undefined) this.#checkHost(authority);
     if (headers.host !== undefined || authority === undefined) this.#checkHost(headers.host ?? '');
+    if (isCrossOriginRead) return;
     const { origin } = headers;
     if (origin !== undefined) checkOrigin(origin, authority ?? headers.host!);
 
@@ -105,7 +117,8 @@ function checkOrigin(origin: string, host: string): void {
   throw new ShiplogError(
     'foreign-origin',
     `the Origin is ${JSON.stringify(origin.slice(0, 100))}, expected none or that of the Host ${host}: ` +
-      "pages of other origins may not change data; a proxy has to pass on the client's Host header " +
+      'pages of other origins may not change data, and may read only if allowedOrigins lists them; ' +
+      "a proxy has to pass on the client's Host header " +
       '(in nginx: proxy_set_header Host $http_host)',
   );
 }

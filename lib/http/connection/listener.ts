@@ -3,7 +3,7 @@
  * head, and the numbers of connections and of pipelined requests.
  */
 import { once } from 'node:events';
-import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, OutgoingHttpHeaders, Server, ServerResponse } from 'node:http';
 import type { Server as SecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 
@@ -42,6 +42,8 @@ export interface ListenerOptions {
   /** Koa's `app.callback()`. It must answer every request itself, even if the request fails. */
   readonly handler: (req: IncomingMessage, res: ServerResponse) => Promise<void>;
   readonly routes?: RoutesByPath;
+  /** Returns further headers for a request that is refused because too many are waiting. */
+  readonly overloadHeaders?: (request: IncomingMessage) => OutgoingHttpHeaders;
   readonly streams: OpenStreams;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -314,7 +316,11 @@ export class HttpListener {
     const [route] = this.#options.routes?.get(req.url!.split('?', 1)[0]!) ?? [];
     const problem = problemAsEvent(plain, route, req.headers.accept);
     res
-      .writeHead(problem.status, { ...problem.headers, 'Content-Length': Buffer.byteLength(problem.body) })
+      .writeHead(problem.status, {
+        ...problem.headers,
+        ...this.#options.overloadHeaders?.(req),
+        'Content-Length': Buffer.byteLength(problem.body),
+      })
       .end(problem.body);
   }
 

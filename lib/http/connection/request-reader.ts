@@ -159,6 +159,8 @@ export class RequestReader {
   }
 
   #refusal(head: RequestHead): ForeignReason | undefined {
+    // Only Koa adds the headers that let a page of another origin see the response.
+    if (head.origin !== undefined && this.#guard().listsOrigin(head.origin)) return 'field';
     try {
       head.checkAccess(this.#requester.access());
       head.checkOrigin(this.#guard());

@@ -38,6 +38,8 @@ export class RequestHead {
   /** True if the request has `Connection: close`. */
   readonly isLast: boolean;
   readonly idempotencyKey: string | undefined;
+  /** The Origin header, which only browsers send. */
+  readonly origin: string | undefined;
   readonly #declared: Route;
   #query: Query | undefined;
   #parameters: DataParameters | undefined;
@@ -65,6 +67,7 @@ export class RequestHead {
     this.search = search;
     this.headers = headers;
     this.isConditional = headers['if-match'] !== undefined || headers['if-none-match'] !== undefined;
+    this.origin = headers.origin;
     this.isForwarded = headers[FORWARDED_HEADER] !== undefined;
     this.isLast = headers.connection?.toLowerCase() === 'close';
     this.idempotencyKey = (headers[IDEMPOTENCY_HEADER] ?? headers[IDEMPOTENCY_ALIAS]) as string | undefined;

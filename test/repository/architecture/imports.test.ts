@@ -22,6 +22,7 @@ const LAZY_IMPORTS: readonly Import[] = FILES.flatMap((file) => lazyImportsOf(fi
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
+  '@koa/cors': ['http'],
   '@koa/router': ['http'],
   'better-sqlite3': ['storage/sqlite', 'env'],
   'js-yaml': ['env'],
