@@ -1,5 +1,4 @@
 /** Wires a node to its Redis support and its HTTP listener, for `shiplog serve` and the embedded replica. */
-import type { IncomingMessage } from 'node:http';
 import { resolve } from 'node:path';
 import { restoreTable } from '../archive/restore/restore-archive.ts';
 import { BodyBudget } from '../base/body-budget.ts';
@@ -127,8 +126,8 @@ export async function startServedNode({
   const guardOf = ({ allowedHosts, allowedOrigins }: Config): WriteGuard =>
     new WriteGuard([...allowedHosts, config.host, new URL(advertiseUrl).host], allowedOrigins);
   let guard = guardOf(config);
-  const mayStream = (request: IncomingMessage): boolean =>
-    access.allowsStill(request) && !hasLostOrigin(request, guard);
+  const cutRevokedStreams = (): void =>
+    streams.cutUnless((request) => access.allowsStill(request) && !hasLostOrigin(request, guard));
   let { bodyIdleMs } = config;
   const app = createApp({
     node,
@@ -194,7 +193,7 @@ export async function startServedNode({
       node.reconfigure(live);
       slowCalls.thresholdMs = changed.slowCallMs;
       guard = guardOf(changed);
-      streams.cutUnless(mayStream);
+      cutRevokedStreams();
       bodyIdleMs = changed.bodyIdleMs;
     },
     applyTokens: (changed) => {
@@ -203,7 +202,7 @@ export async function startServedNode({
       peerTokens = peerTokensIn(changed);
       live = { ...live, quotas: quotasOf(changed) };
       node.reconfigure(live);
-      streams.cutUnless(mayStream);
+      cutRevokedStreams();
       listener.cutUnless((request) => access.allowsStill(request));
     },
     applyTls: (changed) => {

@@ -46,7 +46,7 @@ export class JavaScriptDriver implements Driver {
         return Number(await db.incr(command.key, optionsOf(command)));
       case 'batch': {
         const { results } = await db.batch(command.operations.map(operationOf));
-        return results.map(({ outcome, value }) => (value === undefined ? outcome : Number(value)));
+        return results.map((result) => ('value' in result ? Number(result.value) : result.outcome));
       }
       default:
         throw new Error(`the scenario has no ${command.call}`);
