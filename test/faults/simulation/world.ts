@@ -277,13 +277,12 @@ export class World {
     }
   }
 
-  /**
-   * Does a write that everybody confirms succeed? A replica behind another one confirms to that one: such a
-   * chain is given by an operator, or remains where a full disk kept a replica from noting that it follows
-   * the primary.
-   */
+  /** Does a write succeed that all members confirm? One that an operator has put behind another confirms to that one. */
   writeAtAll(primary: SimulatedMachine): Promise<boolean> {
-    const direct = this.machines.filter(({ node }) => node?.report.status().upstream?.url === primary.url);
+    const direct = this.machines.filter(({ node }) => {
+      const status = node?.report.status();
+      return status?.upstream?.url === primary.url && status.readReplica !== true;
+    });
     return this.probe(primary, direct.length === this.machines.length - 1 ? 'all' : direct.length, 5_000);
   }
 

@@ -10,7 +10,7 @@ import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Operators } from '../operators.ts';
 import type { ArbiterPlan, SimulationPlan } from '../plan.ts';
 import type { World } from '../world.ts';
-import { isChained, isHealthy } from './health.ts';
+import { isReadReplica, isHealthy } from './health.ts';
 import type { SimulatedArbiter } from './simulated-arbiter.ts';
 import { EARLY_GROUPS } from './strikes/early-groups.ts';
 import { OUTAGES } from './strikes/outages.ts';
@@ -75,7 +75,7 @@ export class Drills {
     // A stream that a fault has set to stall at some byte may have reached that byte only now.
     if (!(await this.#heals('the faults'))) return false;
     for (const name of this.#world.plan.arbiter?.drills ?? []) {
-      if (this.#world.machines.some((machine) => isChained(this.#world, machine))) break;
+      if (this.#world.machines.some((machine) => isReadReplica(machine))) break;
       const endDisturbance = this.#world.disturb();
       await this.#drill(name);
       const isHealed = await this.#heals(`the drill ${name}`);
