@@ -89,20 +89,6 @@ describe('a read replica', () => {
       expect(statusOf(far).upstream!.url).to.equal(b.url);
     });
 
-    it('a new node that follows a replica through another URL, however long its snapshot takes', async () => {
-      const handler = cluster.handlerOf(b.node);
-      let isSnapshotReady = false;
-      cluster.network.listen('http://tunnel', (request) =>
-        request.target.startsWith('/snapshot') && !isSnapshotReady
-          ? Promise.reject(new ShiplogError('not-ready', 'no snapshot yet'))
-          : handler(request),
-      );
-      const far = await start({ follow: 'http://tunnel' });
-      isSnapshotReady = true;
-      await cluster.clock.advance(10_000);
-      await expectReadReplica(far, a);
-    });
-
     it('a node with the option readReplica, even if it follows the primary', async () => {
       const far = await start({ follow: a.url, readReplica: true });
       await expectReadReplica(far, a);
@@ -330,6 +316,31 @@ describe('a read replica in a cluster without an arbiter', () => {
       await cluster.clock.advance(30_000);
     }
     expect(statusOf(primary).log.firstLsn).to.be.at.most(awayAfterLsn + 1);
+    await cluster.stopAll();
+  });
+
+  it('fetches a snapshot from its upstream, even if it knows that node by another URL', async () => {
+    const retention = { bytesMin: 0, msMin: 0, bytesMax: 10_000, msMax: 1_000 };
+    const { cluster, primary, replica } = await MemoryCluster.pair({ retention });
+    const handler = cluster.handlerOf(replica.node);
+    let isSnapshotReady = true;
+    cluster.network.listen('http://tunnel', (request) =>
+      request.target.startsWith('/snapshot') && !isSnapshotReady
+        ? Promise.reject(new ShiplogError('not-ready', 'no snapshot yet'))
+        : handler(request),
+    );
+    const far = cluster.machine('far', { follow: 'http://tunnel' });
+    await far.start();
+    await cluster.clock.advance(3_000);
+    await far.stop();
+    for (let round = 0; round < 5; round += 1) {
+      await primary.fill(100, `away${round}-`);
+      await cluster.clock.advance(30_000);
+    }
+    isSnapshotReady = false;
+    await far.start();
+    await cluster.clock.advance(5_000);
+    expect(statusOf(far)).to.nested.include({ state: 'bootstrapping', 'upstream.url': 'http://tunnel' });
     await cluster.stopAll();
   });
 
