@@ -14,6 +14,7 @@ export function limitedStatusOf(
     nodeId: status.nodeId,
     version: status.version,
     role: status.role,
+    readReplica: status.readReplica,
     state: status.state,
     url: status.url,
     dataDirectory: status.dataDirectory,

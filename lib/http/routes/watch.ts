@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
-import { WatchCurrency } from '../../services/freshness/watch-currency.ts';
+import { WatchCurrency } from '../data/watch-currency.ts';
 import type { Watch } from '../../services/watch/watch-api.ts';
 import type { WatchEvent } from '../../services/watch/watcher.ts';
 import { watchedKeys } from '../access/prefix-rules.ts';

@@ -6,7 +6,7 @@
  */
 import { untilShown } from '../../../../lib/http/data/until-shown.ts';
 import type { Node } from '../../../../lib/node/node.ts';
-import { WatchCurrency } from '../../../../lib/services/freshness/watch-currency.ts';
+import { WatchCurrency } from '../../../../lib/http/data/watch-currency.ts';
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
 import type { SimulatedMachine } from '../simulated-machine.ts';

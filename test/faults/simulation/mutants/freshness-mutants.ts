@@ -1,4 +1,4 @@
-/** Takes away the rules of bounded reads, and of watches that end: see lib/services/freshness. */
+/** Takes away the rules of bounded reads, and of watches that end. */
 import type { Edit, Mutant } from './mutant.ts';
 import { AGING } from './plans.ts';
 
@@ -50,7 +50,7 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
     3,
   ),
   mutantOf('watch-never-ends', 'a node that is cut off keeps its watches open', {
-    file: 'services/freshness/watch-currency.ts',
+    file: 'http/data/watch-currency.ts',
     from: 'throw this.#current.refusal();',
     to: 'return Infinity;',
   }),

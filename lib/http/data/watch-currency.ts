@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { ReadLevel } from '../../protocol/read-level.ts';
-import type { CurrentReadsApi } from '../read-api.ts';
+import type { CurrentReadsApi } from '../../services/read-api.ts';
 
 /** A watch makes its node keep this bound, and so renew its confirmation at half of it. */
 const KEPT_BOUND_MS = 2_000;

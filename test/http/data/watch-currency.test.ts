@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { ReadLevel } from '../../../lib/protocol/read-level.ts';
-import { WatchCurrency } from '../../../lib/services/freshness/watch-currency.ts';
+import { WatchCurrency } from '../../../lib/http/data/watch-currency.ts';
 import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
 import { promote } from '../../cluster/promotion/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
