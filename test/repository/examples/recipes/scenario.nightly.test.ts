@@ -162,25 +162,27 @@ describe('a payment service', () => {
         });
       }
 
-      it('does not go back in time at the level any, when only a replica that is cut off is left', async () => {
-        const key = `${language}/flag`;
-        const [link, front] = [await TcpProxy.to(primary.port), await TcpProxy.to(primary.port)];
+      it('does not go back in time at the level any, when only a replica with old data is left', async () => {
+        const near = await cluster.start(`near-${language}`);
+        const link = await TcpProxy.to(near.port);
         const distant = await cluster.start(`distant-${language}`, {
           follow: link.url,
           'read-replica': 'true',
         });
-        cleanUps.push(async () => void (await distant.stop()));
-        await primary.set(key, 'on');
-        await eventually(async () => (await distant.get(key)) === 'on');
+        await near.set('flag', 'on');
+        await eventually(async () => (await distant.get('flag')) === 'on');
+        // While it is frozen, the replica can't look for another way to the primary.
         distant.signal('SIGSTOP');
         await link.close();
-        await primary.set(key, 'off');
-        distant.signal('SIGCONT');
+        await near.set('flag', 'off');
 
-        const db = connect({ urls: [front.url, distant.url], read: 'any', timeoutMs: 1_500 });
-        expect(await db.run({ call: 'entry', key })).to.include({ hex: hexOf('off') });
-        await front.close();
-        expect(await db.run({ call: 'entry', key })).not.to.include({ hex: hexOf('on') });
+        const db = connect({ urls: [near.url, distant.url], read: 'any', timeoutMs: 3_000 });
+        expect(await db.run({ call: 'entry', key: 'flag' })).to.include({ hex: hexOf('off') });
+        near.signal('SIGKILL');
+        distant.signal('SIGCONT');
+        expect((await distant.request('GET', '/get/flag?read=any')).status).to.equal(200);
+        // The read fails, unless the write has still reached the replica.
+        expect(await db.run({ call: 'entry', key: 'flag' })).not.to.include({ hex: hexOf('on') });
       });
     });
   }
