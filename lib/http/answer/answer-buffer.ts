@@ -4,7 +4,7 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import { JSON_SUFFIX } from '../request/conditions.ts';
 import { ByteWriter } from './byte-writer.ts';
-import { type DataAnswer, ETAG_HEADER, EXPIRES_HEADER, UsualAnswer } from './data-answer.ts';
+import { type DataAnswer, ETAG_HEADER, EXPIRES_HEADER, STEP_HEADER, UsualAnswer } from './data-answer.ts';
 import { rangeOf } from './json-value.ts';
 import { LARGE_ANSWER_BYTES } from './large-answer.ts';
 import { headOf } from './problem.ts';
@@ -18,6 +18,7 @@ export interface Outlet {
 /** The buffer flushes itself when it holds this many bytes. */
 const FULL_BYTES = 32 * KIB;
 const ETAG_BEGINNING = `\r\n${ETAG_HEADER}: "`;
+const STEP_BEGINNING = Buffer.from(`\r\n${STEP_HEADER}: `);
 
 export class AnswerBuffer {
   readonly #keepAliveS: number;
@@ -74,7 +75,7 @@ export class AnswerBuffer {
     };
   }
 
-  #addHead({ kind, position, keyPosition, expiresAtMs, body }: UsualAnswer): void {
+  #addHead({ kind, position, keyPosition, expiresAtMs, body, stamp }: UsualAnswer): void {
     const writer = this.#writer;
     writer.add(kind.beginning);
     writer.addPosition(position);
@@ -87,6 +88,9 @@ export class AnswerBuffer {
     if (expiresAtMs !== null) writer.addAscii(`\r\n${EXPIRES_HEADER}: ${formatDeadline(expiresAtMs)}`);
     writer.add(kind.end);
     if (kind.status !== 304) writer.addDecimal(body.end - body.start);
+    if (stamp === undefined) return;
+    writer.add(STEP_BEGINNING);
+    writer.addAscii(stamp);
   }
 
   /**

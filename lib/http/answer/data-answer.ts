@@ -86,6 +86,8 @@ export class UsualAnswer implements DataAnswer {
   readonly memory: BodyReservation | undefined;
   /** When the key expires. Null if it never does, or if this response does not report the expiry. */
   readonly expiresAtMs: number | null;
+  /** The value of `Shiplog-Step`. Every bounded read on a read replica has one. */
+  readonly stamp: string | undefined;
 
   constructor(
     kind: AnswerKind,
@@ -94,6 +96,7 @@ export class UsualAnswer implements DataAnswer {
     body: ByteRange,
     memory?: BodyReservation,
     expiresAtMs: number | null = null,
+    stamp?: string,
   ) {
     this.kind = kind;
     this.position = position;
@@ -101,6 +104,7 @@ export class UsualAnswer implements DataAnswer {
     this.body = body;
     this.memory = memory;
     this.expiresAtMs = expiresAtMs;
+    this.stamp = stamp;
   }
 
   get status(): number {
@@ -117,8 +121,16 @@ export class UsualAnswer implements DataAnswer {
       ...(this.expiresAtMs !== null && { [EXPIRES_HEADER]: formatDeadline(this.expiresAtMs) }),
       ...this.kind.headers,
       ...(this.status !== 304 && { 'Content-Length': String(this.body.end - this.body.start) }),
+      ...(this.stamp !== undefined && { [STEP_HEADER]: this.stamp }),
     };
   }
+}
+
+/** Adds `Shiplog-Step`. A usual answer stays one, because its head is written faster. */
+export function withStamp(answer: DataAnswer, stamp: string): DataAnswer {
+  if (!(answer instanceof UsualAnswer)) return withHeader(answer, STEP_HEADER, stamp);
+  const { kind, position, keyPosition, body, memory, expiresAtMs } = answer;
+  return new UsualAnswer(kind, position, keyPosition, body, memory, expiresAtMs, stamp);
 }
 
 /**

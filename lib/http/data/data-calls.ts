@@ -16,7 +16,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { refuseLimited } from '../access/prefix-rules.ts';
-import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
+import { type DataAnswer, problemAnswer, withStamp } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
@@ -167,7 +167,7 @@ export class DataCalls implements CallContext {
 
   respond(request: DataRequest, answer: DataAnswer): void {
     const stamp = stepStamp(request, this.node.step);
-    this.#end(request, stamp === undefined ? answer : withHeader(answer, STEP_HEADER, stamp));
+    this.#end(request, stamp === undefined ? answer : withStamp(answer, stamp));
   }
 
   fail(request: DataRequest, error: unknown): void {

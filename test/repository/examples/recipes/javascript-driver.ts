@@ -5,9 +5,12 @@ import { type ClientOptions, type Command, type Driver, type Write, failureOf } 
 export class JavaScriptDriver implements Driver {
   readonly #db: Client;
 
-  /** Of the read levels, it passes on only `any`. The default level, `current`, meets any bound. */
+  /** This client has no level `step`. Its option `fresh` comes closest. */
   constructor({ urls, read, timeoutMs = 60_000 }: ClientOptions) {
-    this.#db = connect(urls, { timeout: `${timeoutMs}ms`, allowStale: read === 'any' });
+    this.#db = connect(urls, {
+      timeout: `${timeoutMs}ms`,
+      ...(read === 'step' ? { fresh: true } : { read }),
+    });
   }
 
   async run(command: Command): Promise<unknown> {
