@@ -196,6 +196,7 @@ export function writtenKind(ack: ReachedAck, format: ValueFormat): AnswerKind {
 /** If `answer` was built by `putAnswer`, returns the log position of the put. Otherwise returns undefined. */
 export function positionOfPut(answer: DataAnswer): Position | undefined {
   return answer instanceof UsualAnswer &&
+    answer.stamp === undefined &&
     answer.body === OK &&
     answer.kind === PUT &&
     answer.position === answer.keyPosition
