@@ -3,6 +3,9 @@
 # The number of nodes, including the primary. With three, writes still get two copies while one pod restarts.
 replicas: 3
 
+# Further nodes that serve reads behind the Service NAME-read. They delay no write, and never take over.
+readReplicas: 0
+
 # A published chart names its image. In a checkout, build config/docker/Dockerfile, and push it to your registry.
 image:
   repository: shiplog

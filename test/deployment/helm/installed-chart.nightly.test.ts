@@ -137,6 +137,36 @@ describe('the Helm chart, installed in Kubernetes', function () {
     });
   });
 
+  describe('with a read replica', () => {
+    before(async () => {
+      await install(CHART, '--set=readReplicas=1');
+      ca = await readCa();
+    });
+    after(close);
+
+    it('keeps it out of the members and their Service, and current through a failover', async () => {
+      const before = await whenSettled();
+      const reader = await cluster.eventually(async () => {
+        const pod = (await cluster.pods()).find(isReadReplica)!;
+        expect(isReady(pod)).to.equal(true);
+        return pod;
+      });
+      await cluster.kubelet.workerOf(before.pod).crash();
+      await moreWrites();
+      await cluster.kubelet.workerOf(before.pod).start();
+
+      const { status } = await whenSettled();
+      expect(status.members).to.have.length(POD_COUNT);
+      await expectNoLostWrite();
+      expect(await statusOf(reader)).to.include({ readReplica: true });
+      const isOfReader = (backend: string): boolean => backend.startsWith(`${reader.status.podIP}:`);
+      await cluster.eventually(() =>
+        expect(cluster.kubelet.backendsOf(`${NAME}-read`).map(isOfReader)).to.deep.equal([true]),
+      );
+      expect(cluster.kubelet.backendsOf(NAME).some(isOfReader)).to.equal(false);
+    });
+  });
+
   describe(`as release ${PLAIN_RELEASE.version} has installed it`, () => {
     const GATEWAYS = '--set=redis.enabled=true';
     const specOf = async (resource: string): Promise<string> => {
@@ -200,7 +230,9 @@ describe('the Helm chart, installed in Kubernetes', function () {
   function whenSettled(replaced: readonly Pod[] = []): Promise<{ pod: Pod; status: StatusDocument }> {
     const replacedIds = new Set(replaced.map(({ metadata }) => metadata.uid));
     return cluster.eventually(async () => {
-      const pods = (await cluster.pods()).filter((pod) => isReady(pod) && !replacedIds.has(pod.metadata.uid));
+      const pods = (await cluster.pods()).filter(
+        (pod) => isReady(pod) && !isReadReplica(pod) && !replacedIds.has(pod.metadata.uid),
+      );
       expect(pods, 'ready pods').to.have.length(POD_COUNT);
       const nodes = await Promise.all(pods.map(async (pod) => ({ pod, status: await statusOf(pod) })));
       const primaries = nodes.filter(({ status }) => status.role === 'primary');
@@ -244,7 +276,7 @@ describe('the Helm chart, installed in Kubernetes', function () {
       port: spec.containers[0]!.ports![0]!.containerPort,
       path,
       ca,
-      servername: `${metadata.name}.${NAME}-headless.${NAMESPACE}.svc.cluster.local`,
+      servername: `${metadata.name}.${metadata.name.replace(/\d+$/, 'headless')}.${NAMESPACE}.svc.cluster.local`,
       headers: { authorization: `Bearer ${tokens[scope]}` },
       agent: false,
       signal: AbortSignal.timeout(READ_TIMEOUT_MS),
@@ -279,6 +311,10 @@ describe('the Helm chart, installed in Kubernetes', function () {
     return review.status.allowed;
   }
 });
+
+function isReadReplica({ metadata }: Pod): boolean {
+  return metadata.name.startsWith(`${NAME}-read-`);
+}
 
 function isReady({ status }: Pod): boolean {
   return status.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') ?? false;

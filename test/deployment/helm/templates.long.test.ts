@@ -41,6 +41,21 @@ describe("the chart's templates", () => {
     ]);
   });
 
+  it('give read replicas their own pods and Services, and change no pod of the members', () => {
+    const manifests = render({ readReplicas: 2 });
+    const own = manifests.filter(({ metadata }) => !/^shop-shiplog(-headless)?$/.test(metadata.name));
+    const config = configOfFirstPod([...own, find(manifests, 'ConfigMap')!]);
+    expect(config).to.include({ readReplica: true, name: 'shop-shiplog-read-0' });
+    expect(config.peers).to.deep.equal(configOfFirstPod(manifests).peers).and.have.length(3);
+    expect(JSON.stringify(find(own, 'Service')!.spec)).to.include('"shiplog-read"');
+    const { data } = manifests.find(({ metadata }) => metadata.name === 'shop-shiplog-tls')!;
+    for (const host of ['shop-shiplog-read', new URL(config.advertise!).hostname]) {
+      expect(new X509Certificate(atob(data!['tls.crt']!)).checkHost(host), host).to.be.a('string');
+      expect(config.allowedHosts).to.include(host);
+    }
+    expect(podOf(manifests)).to.deep.equal(podOf(render()));
+  });
+
   it('give each pod a machine of its own, unless one value allows a trial', () => {
     const rulesOf = (values: object): string => JSON.stringify(podOf(render(values)).spec);
     expect(rulesOf({})).to.include('requiredDuringScheduling');

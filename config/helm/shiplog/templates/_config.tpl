@@ -1,6 +1,6 @@
 {{/* The options that need a restart when they change, as JSON. */}}
 {{- define "shiplog.options" -}}
-{{- $reserved := list "name" "dataDir" "host" "port" "advertise" "follow" "peers" "firstPrimary" "newCluster" -}}
+{{- $reserved := list "name" "dataDir" "host" "port" "advertise" "follow" "peers" "firstPrimary" "newCluster" "readReplica" -}}
 {{- $reserved = concat $reserved (list "allowedHosts" "evict" "arbiter" "archive" "tokenFile" "certFile" "keyFile" "caFile") -}}
 {{- range $option, $_ := .Values.config -}}
   {{- if has $option $reserved -}}
@@ -40,13 +40,17 @@
 {{/* The options that list the pods, as JSON. A running node needs no restart for them, so scaling restarts no pod. */}}
 {{- define "shiplog.addresses" -}}
 {{- $name := include "shiplog.name" . -}}
-{{- $headless := include "shiplog.headlessName" . -}}
 {{- $peers := list -}}
-{{- $shortNames := list $name $headless -}}
 {{- range $ordinal := until (int .Values.replicas) -}}
-  {{- $pod := printf "%s-%d" $name $ordinal -}}
-  {{- $peers = append $peers (include "shiplog.podUrl" (list $ $pod)) -}}
-  {{- $shortNames = append $shortNames (printf "%s.%s" $pod $headless) -}}
+  {{- $peers = append $peers (include "shiplog.podUrl" (list $ $name (printf "%s-%d" $name $ordinal))) -}}
+{{- end -}}
+
+{{- $shortNames := list -}}
+{{- range $group := include "shiplog.groups" . | fromJsonArray -}}
+  {{- $shortNames = concat $shortNames (list $group.name (printf "%s-headless" $group.name)) -}}
+  {{- range $ordinal := until (int $group.count) -}}
+    {{- $shortNames = append $shortNames (printf "%s-%d.%s-headless" $group.name $ordinal $group.name) -}}
+  {{- end -}}
 {{- end -}}
 
 {{- $hosts := .Values.allowedHosts | default list -}}

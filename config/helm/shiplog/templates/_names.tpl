@@ -10,8 +10,18 @@
 {{- $name | trunc 52 | trimAll "-" -}}
 {{- end }}
 
-{{- define "shiplog.headlessName" -}}
-{{ include "shiplog.name" . }}-headless
+{{/*
+The groups of nodes, as JSON: the members, and the read replicas if there are any. Each has a StatefulSet and two Services.
+The read replicas have another "app", so that neither the members' Services nor their disruption budget select them.
+*/}}
+{{- define "shiplog.groups" -}}
+{{- $name := include "shiplog.name" . -}}
+{{- $groups := list (dict "name" $name "app" "shiplog" "count" .Values.replicas) -}}
+{{- with .Values.readReplicas -}}
+  {{- $readName := printf "%s-read" ($name | trunc 47 | trimAll "-") -}}
+  {{- $groups = append $groups (dict "name" $readName "app" "shiplog-read" "count" . "isRead" true) -}}
+{{- end -}}
+{{- toJson $groups -}}
 {{- end }}
 
 {{- define "shiplog.tokensName" -}}
@@ -37,16 +47,21 @@ The argument is a list of the root context and the shortest form.
 {{- list (last .) $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.%s" (last .) (include "shiplog.domain" $root)) | toJson -}}
 {{- end }}
 
-{{/* The URL of one pod. The argument is a list of the root context and the pod's name. */}}
+{{/* The URL of one pod. The argument is a list of the root context, the name of the pod's group, and the pod's name. */}}
 {{- define "shiplog.podUrl" -}}
 {{- $root := first . -}}
-{{- $host := printf "%s.%s.%s" (last .) (include "shiplog.headlessName" $root) (include "shiplog.domain" $root) -}}
+{{- $host := printf "%s.%s-headless.%s" (last .) (index . 1) (include "shiplog.domain" $root) -}}
 {{ include "shiplog.scheme" $root }}://{{ $host }}:{{ $root.Values.port }}
 {{- end }}
 
+{{/* Selects the pods of a group. The argument is a list of the root context and the group's "app". */}}
+{{- define "shiplog.groupLabels" -}}
+app.kubernetes.io/name: {{ last . }}
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{- end }}
+
 {{- define "shiplog.selectorLabels" -}}
-app.kubernetes.io/name: shiplog
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{ include "shiplog.groupLabels" (list . "shiplog") }}
 {{- end }}
 
 {{- define "shiplog.labels" -}}

@@ -6,7 +6,7 @@
 {{- $nodesTlsSecret := include "shiplog.tlsName" . }}
 {{- $urls := list }}
 {{- range until (int .Values.replicas) }}
-{{- $urls = append $urls (include "shiplog.podUrl" (list $ (printf "%s-%d" (include "shiplog.name" $) .))) }}
+{{- $urls = append $urls (include "shiplog.podUrl" (list $ (include "shiplog.name" $) (printf "%s-%d" (include "shiplog.name" $) .))) }}
 {{- end }}
 apiVersion: apps/v1
 kind: Deployment

@@ -1,14 +1,18 @@
+{{- range $group := include "shiplog.groups" . | fromJsonArray }}
+{{- $selector := include "shiplog.groupLabels" (list $ $group.app) }}
+{{- with $ }}
+---
 # Clients use this Service. It leads to any ready pod, since a replica forwards writes to the primary.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "shiplog.name" . }}
+  name: {{ $group.name }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "shiplog.labels" . | nindent 4 }}
 spec:
   selector:
-    {{- include "shiplog.selectorLabels" . | nindent 4 }}
+    {{- $selector | nindent 4 }}
   ports:
     - name: http
       port: {{ .Values.port }}
@@ -19,7 +23,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "shiplog.headlessName" . }}
+  name: {{ $group.name }}-headless
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "shiplog.labels" . | nindent 4 }}
@@ -28,9 +32,11 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "shiplog.selectorLabels" . | nindent 4 }}
+    {{- $selector | nindent 4 }}
   ports:
     - name: http
       port: {{ .Values.port }}
       targetPort: http
       appProtocol: {{ include "shiplog.scheme" . }}
+{{- end }}
+{{- end }}

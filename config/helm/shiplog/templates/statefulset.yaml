@@ -1,16 +1,20 @@
 {{- $name := include "shiplog.name" . -}}
 {{- $tlsName := include "shiplog.tlsName" . -}}
-{{- $probeScheme := include "shiplog.scheme" . | upper -}}
+{{- $probeScheme := include "shiplog.scheme" . | upper }}
+{{- range $group := include "shiplog.groups" . | fromJsonArray }}
+{{- $selector := include "shiplog.groupLabels" (list $ $group.app) }}
+{{- with $ }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "shiplog.name" . }}
+  name: {{ $group.name }}
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "shiplog.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
-  serviceName: {{ include "shiplog.headlessName" . }}
+  replicas: {{ $group.count }}
+  serviceName: {{ $group.name }}-headless
   # Pods must start together: the first waits for the others, and any pod may hold the primary's data.
   # An upgrade still replaces them one at a time.
   podManagementPolicy: Parallel
@@ -19,11 +23,11 @@ spec:
   minReadySeconds: {{ .Values.minReadySeconds }}
   selector:
     matchLabels:
-      {{- include "shiplog.selectorLabels" . | nindent 6 }}
+      {{- $selector | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- include "shiplog.selectorLabels" . | nindent 8 }}
+        {{- $selector | nindent 8 }}
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -94,13 +98,17 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
             - name: SHIPLOG_ADVERTISE
-              value: {{ include "shiplog.podUrl" (list . "$(SHIPLOG_NAME)") }}
+              value: {{ include "shiplog.podUrl" (list . $group.name "$(SHIPLOG_NAME)") }}
             - name: SHIPLOG_HOST
               value: {{ .Values.listenAddress | quote }}
             - name: SHIPLOG_DATA_DIR
               value: /var/lib/shiplog/node
             - name: SHIPLOG_CONFIG
               value: /etc/shiplog/config/config.json
+            {{- if $group.isRead }}
+            - name: SHIPLOG_READ_REPLICA
+              value: 'true'
+            {{- end }}
             # With the following variables, commands in `kubectl exec` need no flags.
             - name: SHIPLOG_URL
               value: $(SHIPLOG_ADVERTISE)
@@ -174,7 +182,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels:
-                  {{- include "shiplog.selectorLabels" . | nindent 18 }}
+                  {{- $selector | nindent 18 }}
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -182,7 +190,7 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels:
-                    {{- include "shiplog.selectorLabels" . | nindent 20 }}
+                    {{- $selector | nindent 20 }}
           {{- end }}
         {{- with .Values.nodeAffinity }}
         nodeAffinity:
@@ -208,3 +216,5 @@ spec:
         resources:
           requests:
             storage: {{ .Values.persistence.size }}
+{{- end }}
+{{- end }}

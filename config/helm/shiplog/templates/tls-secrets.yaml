@@ -2,8 +2,10 @@
 {{- $nodes := include "shiplog.tlsName" . }}
 {{- if and $nodes (not .Values.tls.existingSecret) }}
 {{- /* The wildcard covers a pod that an upgrade adds, even while the other pods still have the old certificate. */}}
-{{- $pods := include "shiplog.hostNames" (list . (printf "*.%s" (include "shiplog.headlessName" .))) | fromJsonArray }}
-{{- $hosts := concat (include "shiplog.addresses" . | fromJson).allowedHosts $pods }}
+{{- $hosts := (include "shiplog.addresses" . | fromJson).allowedHosts }}
+{{- range include "shiplog.groups" . | fromJsonArray }}
+{{- $hosts = concat $hosts (include "shiplog.hostNames" (list $ (printf "*.%s-headless" .name)) | fromJsonArray) }}
+{{- end }}
 ---
 {{ include "shiplog.tlsSecret" (dict "root" . "path" "tls" "name" $nodes "hosts" $hosts) }}
 {{- end }}
