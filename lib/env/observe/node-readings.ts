@@ -62,7 +62,7 @@ export function nodeReadings(node: NodeGauges): readonly MetricReading[] {
     ],
     [
       'shiplog_in_step',
-      '1 while reads show all that was answered at ack=step, else 0. Absent where no node is ever in step.',
+      '1 while reads show all that was answered at ack=step, else 0. Absent on a node that is never in step.',
       node.isInStep,
     ],
     [

@@ -160,6 +160,11 @@ describe('a read replica', () => {
     });
   });
 
+  it('has no metric for being in step, whose alert would fire for ever', async () => {
+    const far = await start({ follow: b.url });
+    expect([b, far].map(({ metrics }) => metrics.gauges().isInStep)).to.deep.equal([true, null]);
+  });
+
   it('delays no write, and counts toward no ack level', async () => {
     const far = await start({ follow: a.url, readReplica: true });
     expect(await cluster.write(a, 'twice', 2)).to.equal('too-few-members');
