@@ -3,6 +3,7 @@
  *
  * - A bounded read must find the last key that was acknowledged more than its bound before it began.
  * - A node that keeps a watch open must have every key that was acknowledged `WATCH_AGE_MS_MAX` ago.
+ * - A node that was once a read replica must never be a member, or have a lease.
  */
 import { untilShown } from '../../../../lib/http/data/until-shown.ts';
 import type { Node } from '../../../../lib/node/node.ts';
@@ -33,6 +34,7 @@ export class FreshnessClients {
   readonly #connection: Connection;
   readonly #acknowledged: { readonly key: string; readonly atMs: number }[] = [];
   readonly #watches = new WeakMap<Node, WatchCurrency>();
+  readonly #readReplicaIds = new Set<string>();
   #number = FIRST_NUMBER;
 
   constructor(world: World) {
@@ -85,6 +87,7 @@ export class FreshnessClients {
   /** Opens a watch as `GET /watch` does, or checks the open one. */
   async #watch(machine: SimulatedMachine): Promise<void> {
     const check = async (node: Node): Promise<void> => {
+      this.#judgeRoles(node);
       const currency = this.#watches.get(node) ?? (await openWatch(node));
       this.#watches.delete(node);
       currency.check();
@@ -96,6 +99,17 @@ export class FreshnessClients {
       this.#watches.set(node, currency);
     };
     await this.#connection.call(machine, check, TIMEOUT_MS);
+  }
+
+  #judgeRoles({ report }: Node): void {
+    const { name, nodeId, readReplica, inStep, members } = report.status();
+    if (readReplica === true) this.#readReplicaIds.add(nodeId);
+    if (this.#readReplicaIds.has(nodeId) && inStep) {
+      this.#violate('read-replica-leased', `${name} is in step`);
+    }
+    for (const member of members.filter((each) => this.#readReplicaIds.has(each.nodeId))) {
+      this.#violate('read-replica-joined', `${name} lists ${member.name} as a member`);
+    }
   }
 
   #lastKeyOlderThan(ageMs: number): string | undefined {

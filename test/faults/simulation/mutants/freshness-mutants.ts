@@ -1,4 +1,4 @@
-/** Takes away the rules of bounded reads, and of watches that end. */
+/** Takes away the rules of read replicas, of bounded reads, and of watches that end. */
 import type { Edit, Mutant } from './mutant.ts';
 import { AGING } from './plans.ts';
 
@@ -54,4 +54,12 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
     from: 'throw this.#current.refusal();',
     to: 'return Infinity;',
   }),
+  {
+    ...mutantOf('read-replica-joins', 'a read replica becomes a member when its upstream is promoted', {
+      file: 'cluster/membership/replica-role.ts',
+      from: 'if (!this.isUndecided) return;',
+      to: '',
+    }),
+    bug: 'wrong-successor',
+  },
 ];
