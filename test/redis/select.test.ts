@@ -230,7 +230,8 @@ describeOnBothPaths('SELECT', (path) => {
     await inOne.call('select', '1');
     const routesOf = async (wire: Wire, key: string): Promise<string[]> => {
       rig.link.requests.length = 0;
-      expect(await rig.clock.stepUntil(wire.call('eval', LOCK, '1', key, '0'))).to.equal('+OK');
+      // Larger steps would reach the command's timeout while a thread is still loading Lua.
+      expect(await rig.clock.stepUntil(wire.call('eval', LOCK, '1', key, '0'), 1)).to.equal('+OK');
       return writeRoutes();
     };
     expect(await routesOf(inOne, 'a')).to.include('POST /redis');
