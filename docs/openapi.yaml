@@ -1737,7 +1737,8 @@ components:
         inStep: { type: boolean, description: Reads on this node see every write acknowledged at `ack=step`. }
         doubt: { oneOf: [{ $ref: '#/components/schemas/Doubt' }, { type: 'null' }] }
         mayBeDeposed: { type: boolean, description: The node is a primary that a replica may have replaced. }
-        readDefault: { type: string, description: 'What a read without `read` gets: `current`, `any` or a duration.' }
+        readDefault: { type: string, enum: [current, any], description: What a read without `read` gets. }
+        readBound: { type: string, description: 'With `readDefault` `any`, the greatest age of its data, such as `2s`.' }
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }
         keyCount: { type: [integer, 'null'], description: The number of keys. It may be minutes old. }

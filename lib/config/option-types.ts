@@ -11,7 +11,7 @@ import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../arbiter/ar
 import { formatArchiveUrl, parseArchiveUrl } from '../archive/stores/archive-location.ts';
 import { mayBeSecret } from '../base/secret-path.ts';
 import { ACK_LEVEL_EXPECTED, type AckLevel, parseAckLevel } from '../protocol/ack-level.ts';
-import { type ReadDefault, parseReadLevel } from '../protocol/read-level.ts';
+import { type ReadDefaultOption, parseReadLevel } from '../protocol/read-level.ts';
 import { DURATION_UNITS } from '../base/duration.ts';
 import { GIB, KIB, MIB } from '../base/limits.ts';
 import { parseNodeUrl } from '../protocol/node-url.ts';
@@ -157,7 +157,7 @@ export function ackLevel(): OptionType<AckLevel> {
 }
 
 /** Accepts `current`, `any`, or a bound such as `2s`. */
-export function readDefault(): OptionType<ReadDefault> {
+export function readDefault(): OptionType<ReadDefaultOption> {
   return optionType('current, any, or a duration like "2s"', (raw) =>
     typeof raw === 'string' && raw !== 'step' && parseReadLevel(raw) !== undefined ? raw : REFUSED,
   );

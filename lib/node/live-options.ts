@@ -1,7 +1,7 @@
 import type { AckLevel } from '../protocol/ack-level.ts';
 import type { EvictionBound } from '../protocol/eviction-bound.ts';
 import type { Quota } from '../protocol/quota.ts';
-import type { ReadDefault } from '../protocol/read-level.ts';
+import type { ReadDefaultOption } from '../protocol/read-level.ts';
 
 /** The options that a reload may change while the node runs. */
 export interface LiveNodeOptions {
@@ -13,7 +13,7 @@ export interface LiveNodeOptions {
   /** The lowest ack level allowed. A write that asks for a lower level gets this level instead. */
   readonly ackMinimum: AckLevel;
   /** A read that names no level gets this one. Default: `current`. */
-  readonly readDefault?: ReadDefault;
+  readonly readDefault?: ReadDefaultOption;
   /** If false, this node leaves all Redis commands to the gateways. Default: true. */
   readonly runsRedisCommands?: boolean;
   /** If true, the metrics name job queues even to a monitor's token. Default: false. */

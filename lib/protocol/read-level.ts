@@ -10,8 +10,10 @@ import { parseDuration } from '../base/duration.ts';
  */
 export type ReadLevel = 'any' | number | 'current' | 'step';
 
-/** The text of any level but `step`: `any`, `current`, or a duration such as `2s`. */
-export type ReadDefault = string;
+export type ReadDefault = 'any' | 'current';
+
+/** The option `readDefault`: a `ReadDefault`, or a duration such as `2s`. */
+export type ReadDefaultOption = string;
 
 export const READ_LEVEL_EXPECTED = 'any, current, step, or a duration like 2s';
 

@@ -50,6 +50,8 @@ export interface NodeStatus {
   readonly mayBeDeposed?: boolean | undefined;
   /** What a read gets that names no level. It is `any` in a cluster that does not use the ack level `step`. */
   readonly readDefault: ReadDefault;
+  /** If set, such a read may get old data, but of at most this age, such as `2s`. */
+  readonly readBound?: string | undefined;
   readonly uptimeMs: number;
   /** The node's option of this name. */
   readonly failoverPriority?: number | undefined;

@@ -139,7 +139,7 @@ async function currentStatus(context: CommandContext, url: string, flags: LagFla
   const status = await client.status();
   reportLag(context, status, flags);
   const level = readLevelOf(flags);
-  if ((level ?? status.readDefault ?? 'any') === 'any') return status;
+  if ((level ?? status.readBound ?? status.readDefault ?? 'any') === 'any') return status;
   await catchUp(connectionOf(context, url), level ?? 'current');
   const current = await client.status();
   if (current.mayBeDeposed !== true) return current;

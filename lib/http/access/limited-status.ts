@@ -26,6 +26,7 @@ export function limitedStatusOf(
     doubt: status.doubt,
     mayBeDeposed: status.mayBeDeposed,
     readDefault: status.readDefault,
+    readBound: status.readBound,
     uptimeMs: status.uptimeMs,
     timeMs: status.timeMs,
     upstream: status.upstream,

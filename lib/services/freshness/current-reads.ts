@@ -12,7 +12,7 @@ import { commitsWrites, isEnding } from '../../cluster/role-machine.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { instantOf } from '../../env/time/instant.ts';
 import type { Position } from '../../protocol/position.ts';
-import { type ReadDefault, type ReadLevel, parseReadLevel } from '../../protocol/read-level.ts';
+import { type ReadDefaultOption, type ReadLevel, parseReadLevel } from '../../protocol/read-level.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { EngineSource } from '../engine-source.ts';
 import type { CurrentReadsApi, LastConfirmation, ReadIndex, Reads } from '../read-api.ts';
@@ -29,7 +29,7 @@ import {
 export interface CurrentReadsHost extends EngineSource, QuestionsHost {
   readonly nodeName: string;
   readonly step: LeasedReadsApi;
-  readonly settings: () => { readonly readDefault?: ReadDefault };
+  readonly settings: () => { readonly readDefault?: ReadDefaultOption };
   readonly upstreamUrl: () => string | null;
   /** Returns for how long this replica has not heard from a primary, or 0 if it follows none. */
   readonly cutOffMs: () => number;
@@ -53,7 +53,7 @@ export class CurrentReads implements CurrentReadsApi {
   readonly #routing: Pick<WriteRouter, 'followedPrimaryUrl'>;
   readonly #questions: ReadIndexQuestions;
   readonly #age: DataAge;
-  #default: { readonly text: ReadDefault | undefined; readonly level: ReadLevel } = {
+  #default: { readonly text: ReadDefaultOption | undefined; readonly level: ReadLevel } = {
     text: undefined,
     level: 'current',
   };

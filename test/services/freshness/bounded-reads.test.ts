@@ -188,6 +188,7 @@ describe('a bounded read', () => {
         ackMinimum: 'local',
       } as const;
       await far.start({ live: { ...live, ackDefault: 'step', readDefault: '2s' } });
+      expect(far.node.report.status()).to.include({ readDefault: 'any', readBound: '2s' });
       expect(await read(far, undefined)).to.equal(10);
       cutOff(far);
       expect(await read(far, undefined)).to.equal(10);
