@@ -41,6 +41,8 @@ const CUT_OFF_WAIT_MS = 500;
 const RELAY_WAIT_MS = 0.75 * ANSWER_TIMEOUT_MS;
 /** A replica that lags by more than this gets no confirmation in the background. */
 const RENEWAL_WAIT_MS = 60_000;
+/** No read waits for a renewal, so a primary keeps its silent holder, until its watches are about to end. */
+const URGENT_AFTER_MS = 4_000;
 /** No confirmation is this young, so only a node that needs no question passes this level. */
 const ALL_WRITES = 0;
 
@@ -188,7 +190,7 @@ export class CurrentReads implements CurrentReadsApi {
   }
 
   async #renew(ageMsMax: number): Promise<void> {
-    const isAwaited = (): boolean => this.#age.ms > 2 * ageMsMax;
+    const isAwaited = (): boolean => this.#age.latest.sinceMs > URGENT_AFTER_MS;
     // The next renewal tries again. Reads and watches report a lasting failure.
     await this.#catchUp(ageMsMax, RENEWAL_WAIT_MS, { isAwaited }).catch(() => {});
     const at = instantOf(this.#host.clock);

@@ -165,6 +165,14 @@ describe('a bounded read', () => {
       expect(pair.primaries).to.deep.equal(['b']);
     });
 
+    it('does not make the primary give up a silent holder, once it has been answered', async () => {
+      await read(a, '50ms');
+      await cluster.clock.advance(500);
+      b.kill();
+      await cluster.clock.advance(1_400);
+      expect(a.node.report.status().failover!.record!.holders).to.have.length(2);
+    });
+
     it('carries the warning on a node that is not in step, even if it has asked', async () => {
       const calls = new StampedCalls(far.node, cluster.clock, { read: '2s' });
       expect(await cluster.clock.until(calls.get('price'))).to.include({ value: 10, stamp: 'behind' });
