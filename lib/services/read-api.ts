@@ -109,8 +109,11 @@ export interface CurrentReadsApi {
   /** The node renews this only while bounds are asked for. */
   readonly confirmation: LastConfirmation;
 
-  /** Returns whether a read may be answered now. After a bound, the node tries to stay within it for a while. */
+  /** Returns whether a read may be answered now. A bound counts as a call of `keepWithin`. */
   mayAnswer(level: ReadLevel): boolean;
+
+  /** Makes the node renew its confirmation for the next 10 s, so that reads with this bound need not wait. */
+  keepWithin(boundMs: number): void;
 
   /** Returns the `not-in-step` error of a node that could not catch up. */
   refusal(): ShiplogError;

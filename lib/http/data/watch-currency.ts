@@ -51,7 +51,7 @@ export class WatchCurrency {
    */
   check(): number {
     const level = this.#level;
-    this.#current.mayAnswer(KEPT_BOUND_MS);
+    this.#current.keepWithin(KEPT_BOUND_MS);
     if (level === 'any') return Infinity;
     const limitMs =
       this.#patienceMs + (typeof level === 'number' ? Math.max(level, KEPT_BOUND_MS / 2) : KEPT_BOUND_MS / 2);

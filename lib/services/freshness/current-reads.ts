@@ -84,8 +84,12 @@ export class CurrentReads implements CurrentReadsApi {
   }
 
   mayAnswer(level: ReadLevel): boolean {
-    if (typeof level === 'number') this.#age.demand(level);
+    if (typeof level === 'number') this.keepWithin(level);
     return level === 'any' || this.#passes(level);
+  }
+
+  keepWithin(boundMs: number): void {
+    this.#age.demand(boundMs);
   }
 
   async untilCurrent(level: ReadLevel, waitMs: number, signal: AbortSignal): Promise<ReadIndex | undefined> {

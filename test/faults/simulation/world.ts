@@ -196,6 +196,11 @@ export class World {
     };
   }
 
+  /** The number of faults that last at this moment. */
+  get faultCount(): number {
+    return this.#disturbances;
+  }
+
   /** No fault, and none for a while. */
   get isCalm(): boolean {
     return (

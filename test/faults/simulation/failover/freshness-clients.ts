@@ -3,7 +3,8 @@
  *
  * - A bounded read must find the last key that was acknowledged more than its bound before it began.
  * - A node that keeps a watch open must have every key that was acknowledged `WATCH_AGE_MS_MAX` ago.
- * - A node that was once a read replica must never be a member, or have a lease.
+ * - A node that was once a read replica must never be a member, have a lease, or lead.
+ * - A read replica must leave an upstream that has stopped, if that is the only fault.
  */
 import { untilShown } from '../../../../lib/http/data/until-shown.ts';
 import type { Node } from '../../../../lib/node/node.ts';
@@ -21,6 +22,8 @@ const TIMEOUT_MS = 1_000;
 const WATCH = { level: undefined, waitMs: 5_000 } as const;
 /** A watch's wait, the second between two confirmations, and a margin for the drift of the node's clock. */
 const WATCH_AGE_MS_MAX = 6_200;
+/** A failover, and the silence after which a read replica moves, with a margin. */
+const STRANDED_MS_MAX = 15_000;
 /** The other judges tell writes apart by their values, so these numbers lie above the ids of all records. */
 const FIRST_NUMBER = 6_000_000;
 
@@ -35,6 +38,7 @@ export class FreshnessClients {
   readonly #acknowledged: { readonly key: string; readonly atMs: number }[] = [];
   readonly #watches = new WeakMap<Node, WatchCurrency>();
   readonly #readReplicaIds = new Set<string>();
+  readonly #strandedSinceMs = new WeakMap<Node, number>();
   #number = FIRST_NUMBER;
 
   constructor(world: World) {
@@ -88,6 +92,7 @@ export class FreshnessClients {
   async #watch(machine: SimulatedMachine): Promise<void> {
     const check = async (node: Node): Promise<void> => {
       this.#judgeRoles(node);
+      this.#judgeUpstream(node);
       const currency = this.#watches.get(node) ?? (await openWatch(node));
       this.#watches.delete(node);
       currency.check();
@@ -102,13 +107,30 @@ export class FreshnessClients {
   }
 
   #judgeRoles({ report }: Node): void {
-    const { name, nodeId, readReplica, inStep, members } = report.status();
+    const { name, nodeId, role, readReplica, inStep, members } = report.status();
     if (readReplica === true) this.#readReplicaIds.add(nodeId);
-    if (this.#readReplicaIds.has(nodeId) && inStep) {
-      this.#violate('read-replica-leased', `${name} is in step`);
+    if (this.#readReplicaIds.has(nodeId)) {
+      if (role === 'primary') this.#violate('read-replica-leads', `${name} is the primary`);
+      else if (inStep) this.#violate('read-replica-leased', `${name} is in step`);
     }
     for (const member of members.filter((each) => this.#readReplicaIds.has(each.nodeId))) {
       this.#violate('read-replica-joined', `${name} lists ${member.name} as a member`);
+    }
+  }
+
+  #judgeUpstream(node: Node): void {
+    const { clock, machines, faultCount } = this.#world;
+    const { name, readReplica, upstream } = node.report.status();
+    const isStopped = machines.some((machine) => machine.url === upstream?.url && machine.node === undefined);
+    const hasPrimary = machines.some((machine) => machine.node?.role === 'primary');
+    if (readReplica !== true || !isStopped || !hasPrimary || faultCount > 1) {
+      this.#strandedSinceMs.delete(node);
+      return;
+    }
+    const sinceMs = this.#strandedSinceMs.get(node) ?? clock.monotonicMs();
+    this.#strandedSinceMs.set(node, sinceMs);
+    if (clock.monotonicMs() - sinceMs > STRANDED_MS_MAX) {
+      this.#violate('read-replica-stranded', `${name} still follows ${upstream!.url}, which has stopped`);
     }
   }
 

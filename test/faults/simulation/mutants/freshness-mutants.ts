@@ -1,6 +1,6 @@
 /** Takes away the rules of read replicas, of bounded reads, and of watches that end. */
 import type { Edit, Mutant } from './mutant.ts';
-import { AGING } from './plans.ts';
+import { AGING, PROMOTED_READERS, STOPPED_UPSTREAMS } from './plans.ts';
 
 const READS = 'services/freshness/current-reads.ts';
 
@@ -61,5 +61,58 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
       to: '',
     }),
     bug: 'wrong-successor',
+  },
+  {
+    name: 'read-replica-leased',
+    bug: 'needless-outage',
+    story: 'a read replica gets a lease, so that writes wait for it',
+    edits: [
+      {
+        file: 'cluster/replication/confirmation-sender.ts',
+        from: ' && this.#options.replicaRole?.isReadReplica !== true',
+        to: '',
+      },
+      { file: 'cluster/read-leases/lease-granter.ts', from: ' || !counts', to: '' },
+    ],
+    plan: AGING,
+    caughtAt: 1,
+  },
+  {
+    name: 'read-replica-promoted',
+    bug: 'wrong-successor',
+    story: 'a read replica becomes the primary without force',
+    edits: [
+      {
+        file: 'cluster/promotion/promotion.ts',
+        from: "isReadReplica: this.#facts.replicaRole === 'read-replica',",
+        to: '',
+      },
+      {
+        file: 'cluster/promotion/promotion-plan.ts',
+        from: 'primary.members.every(({ nodeId }) => nodeId !== own.nodeId)',
+        to: 'false',
+      },
+      {
+        file: 'cluster/promotion/promotion-requests.ts',
+        from: '!this.#dependencies.members.all.some((member) => member.nodeId === state.nodeId)',
+        to: 'false',
+      },
+    ],
+    plan: PROMOTED_READERS,
+    caughtAt: 1,
+  },
+  {
+    name: 'read-replica-stays',
+    bug: 'stale-node',
+    story: 'a read replica keeps an upstream that has stopped',
+    edits: [
+      {
+        file: 'cluster/peers/node-facts.ts',
+        from: 'return this.isLeftBehind || silentMs >=',
+        to: "return this.replicaRole === 'read-replica' ? false : this.isLeftBehind || silentMs >=",
+      },
+    ],
+    plan: STOPPED_UPSTREAMS,
+    caughtAt: 9,
   },
 ];

@@ -204,6 +204,21 @@ export const AGING = {
   judgesAge: true,
 } as const satisfies Partial<SimulationPlan>;
 
+/** Machines stay down for long, so that a read replica has to move. */
+export const STOPPED_UPSTREAMS = {
+  ...AGING,
+  troubleMs: 60_000,
+  faultMs: 20_000,
+  faults: [['long-outage', 1]],
+} as const satisfies Partial<SimulationPlan>;
+
+/** Operators try to promote any node, also a read replica. */
+export const PROMOTED_READERS = {
+  ...AGING,
+  faults: [],
+  actions: [['promote', 1]],
+} as const satisfies Partial<SimulationPlan>;
+
 /** Returns the plan of a world in which nothing happens but one drill. */
 export function drillPlan(drill: DrillName, more: ArbiterPlan = {}): Partial<SimulationPlan> {
   const { failoverAfterMs = 2_000, ...needs } = DRILL_NEEDS[drill] ?? {};
