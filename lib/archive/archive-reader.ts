@@ -8,7 +8,7 @@ import { type Clock, nextTurn } from '../env/time/clock.ts';
 import type { KeyBounds } from '../protocol/key-range.ts';
 import type { Batch } from '../protocol/operation.ts';
 import { formatPosition } from '../protocol/position.ts';
-import { TableDigester } from '../storage/table/table-digest.ts';
+import { TableDigester } from '../storage/table/check/table-digest.ts';
 import type { Catalog, Snapshot } from './catalog.ts';
 import { cutBatch } from './cut-batch.ts';
 import { decodeLogObject, type LogContent } from './format/log-object.ts';

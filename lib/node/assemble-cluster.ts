@@ -35,7 +35,7 @@ import { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import { LongLeases } from '../cluster/read-leases/long-leases.ts';
 import { LeasedReads } from '../cluster/read-leases/leased-reads.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import { ClusterTime } from '../storage/table/cluster-time.ts';
+import { ClusterTime } from '../storage/table/expiry/cluster-time.ts';
 import type { WriteProbe } from '../storage/write-probe.ts';
 import { strongerAck } from '../protocol/ack-level.ts';
 import { Acknowledgements, keepsStep as isStepConfigured } from '../write/acknowledgements.ts';

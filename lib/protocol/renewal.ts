@@ -2,7 +2,7 @@
  * A renewal stands in the log for a put that leaves the key's value as it was before the frame.
  *
  * The primary turns touches into renewals as the last step before the log (write/renewer). Each node turns
- * them back into puts as the first step after it (storage/table/renewed-values).
+ * them back into puts as the first step after it (storage/table/write/renewed-values).
  */
 import { hash } from 'node:crypto';
 import { OperationCursor, VALUE_HASH_BYTES, decodeRenewal, encodeOperations } from './operation-codec.ts';

@@ -11,7 +11,7 @@
  * A row without an expiry is permanent.
  *
  * Four other modules encode a row's fields: protocol/operation-codec (log), storage/table/cache (memory),
- * storage/table/table-digest (SHA-256) and storage/sqlite/row-columns (SQLite).
+ * storage/table/check/table-digest (SHA-256) and storage/sqlite/format/row-columns (SQLite).
  */
 import type { PutOperation } from './operation.ts';
 import { type Value, type ValueDocument, valueDocumentOf } from './value.ts';

@@ -8,7 +8,7 @@ import type { StepDoubt } from '../protocol/status-document.ts';
 import type { ValueSummary } from '../protocol/value-summary.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
-import type { StoredKeys, StoredKeysRequest } from '../storage/table/scans.ts';
+import type { StoredKeys, StoredKeysRequest } from '../storage/table/read/scans.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 import type { ReadKeys } from '../write/fills/unshown-fills.ts';
 

@@ -1,6 +1,6 @@
 /** Gives the GET path access to cached rows without allocating a string or an object. */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
-import type { TimeOfDay } from './table/time-of-day.ts';
+import type { TimeOfDay } from './table/expiry/time-of-day.ts';
 
 /** An entry of the row cache. It is valid only until the next call of the cache. */
 export interface CachedRow {

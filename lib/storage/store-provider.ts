@@ -1,7 +1,7 @@
 /** Creates and opens a node's stores: SQLite in production, memory in the simulation. */
 import type { Disk } from '../env/disk/disk.ts';
 import type { Logger } from '../env/observe/logger.ts';
-import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/closed-table.ts';
+import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/check/closed-table.ts';
 import {
   SqliteStore,
   type SqliteStoreOptions,

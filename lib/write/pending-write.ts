@@ -5,7 +5,7 @@ import type { VisibleTable } from '../storage/table/visible-table.ts';
 import { PagedChange } from './pages/paged-change.ts';
 import { type Decision, type GroupView, type QueueEntry, operationsOf } from './queue-entry.ts';
 import { isPageKey } from '../protocol/pages.ts';
-import { isDamage } from '../storage/table/table-damage.ts';
+import { isDamage } from '../storage/table/check/table-damage.ts';
 
 /** Stands for a damaged row, so that a write can heal it. As a page, it counts as altered. */
 const DAMAGED_ROW = { value: '' };

@@ -7,7 +7,7 @@ import type { RowContent } from '../protocol/row.ts';
 import type { OperationsCommit } from './commit-request.ts';
 import { keysOf } from './locks/held-write.ts';
 import { type Decision, type QueueEntry, type GroupView, unwritten } from './queue-entry.ts';
-import { unlessDamaged } from '../storage/table/table-damage.ts';
+import { unlessDamaged } from '../storage/table/check/table-damage.ts';
 
 /** A write whose effect depends on the data: deletes, increments, touches and conditions. */
 export class QueuedOperations implements QueueEntry {

@@ -3,7 +3,7 @@ import { globalAgent } from 'node:http';
 import { join } from 'node:path';
 import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
-import { formatOf } from '../../lib/storage/sqlite/table-migration.ts';
+import { formatOf } from '../../lib/storage/sqlite/format/table-migration.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
 import { CallInjection } from '../faults/torture/faults/call-fault.ts';
 import { POWER_REQUIREMENTS, cutPower } from '../faults/torture/faults/power.ts';

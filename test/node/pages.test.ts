@@ -7,7 +7,7 @@ import { executeBatch } from '../../lib/services/write-api.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { formatPageIndex, isPageKey, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
-import { DamagedRowError } from '../../lib/storage/table/table-damage.ts';
+import { DamagedRowError } from '../../lib/storage/table/check/table-damage.ts';
 import type { CommitRequest } from '../../lib/write/commit-request.ts';
 import { GroupCommit } from '../../lib/write/group-commit.ts';
 import { UndoPair, del, engineOf, put } from '../services/past/undo-pair.ts';

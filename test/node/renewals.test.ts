@@ -5,7 +5,7 @@ import { executeBatch } from '../../lib/services/write-api.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { Operation } from '../../lib/protocol/operation.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
-import { Checkpointer } from '../../lib/storage/table/checkpointer.ts';
+import { Checkpointer } from '../../lib/storage/table/write/checkpointer.ts';
 import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
 import { untilEqual } from '../cluster/promotion/three-nodes.ts';

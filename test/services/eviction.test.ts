@@ -5,7 +5,7 @@ import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
 import { EVENT_FLAGS_SUFFIX } from '../../lib/protocol/gateway-setting.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
-import type { EvictionSlice } from '../../lib/storage/table/eviction-slice.ts';
+import type { EvictionSlice } from '../../lib/storage/table/read/eviction-slice.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';

@@ -13,7 +13,7 @@ import { type Generation, generationNamed } from '../../lib/storage/directory/da
 import { RewindDirectory } from '../../lib/storage/directory/rewind-directory.ts';
 import { Engine } from '../../lib/storage/engine.ts';
 import { sqliteStores } from '../../lib/storage/store-provider.ts';
-import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
+import { ClusterTime } from '../../lib/storage/table/expiry/cluster-time.ts';
 import type { TableRewind } from '../../lib/storage/table/store.ts';
 import { verifyGeneration } from '../../lib/storage/verify/directory-verification.ts';
 import { type LogCut, commitSplice, findCut, finishSplice } from '../../lib/storage/wal/log-splice.ts';

@@ -1,8 +1,8 @@
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 import Database from 'better-sqlite3';
 import type { Value } from '../../lib/protocol/value.ts';
-import { checksumOfRow } from '../../lib/storage/sqlite/row-checksum.ts';
-import { VALUE_FIELD } from '../../lib/storage/sqlite/row-columns.ts';
+import { checksumOfRow } from '../../lib/storage/sqlite/format/row-checksum.ts';
+import { VALUE_FIELD } from '../../lib/storage/sqlite/format/row-columns.ts';
 import type { NodeProcess } from './cluster.ts';
 
 /** Replaces a text value in a node's table, or removes its row, past all the node's checks. The node restarts for it. */

@@ -3,7 +3,7 @@ import { foldedKey } from '../../lib/protocol/key-range.ts';
 import type { StoredRow } from '../../lib/protocol/row.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
 import { summaryOf } from '../../lib/protocol/value-summary.ts';
-import type { KeyPageRequest, ListedKey, ListedRange } from '../../lib/storage/table/scans.ts';
+import type { KeyPageRequest, ListedKey, ListedRange } from '../../lib/storage/table/read/scans.ts';
 
 export type Listable = Pick<StoredRow, 'value' | 'lsn'> & Partial<Pick<StoredRow, 'expiresAtMs'>>;
 

@@ -4,9 +4,9 @@ import type { KeyBounds } from '../../lib/protocol/key-range.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
 import { isSequence } from '../../lib/protocol/queue-warning.ts';
 import type { StoredRow } from '../../lib/protocol/row.ts';
-import { evictionSliceOf } from '../../lib/storage/table/eviction-slice.ts';
-import type { Scans } from '../../lib/storage/table/scans.ts';
-import { type SizedRow, usageSliceOf } from '../../lib/storage/table/usage-slice.ts';
+import { evictionSliceOf } from '../../lib/storage/table/read/eviction-slice.ts';
+import type { Scans } from '../../lib/storage/table/read/scans.ts';
+import { type SizedRow, usageSliceOf } from '../../lib/storage/table/read/usage-slice.ts';
 import { keyPageOf, keysWithin } from './key-pages.ts';
 
 type Rows = ReadonlyMap<string, StoredRow>;

@@ -14,8 +14,8 @@ import { type ValueDocument, valueDocumentOf, valueInDocument } from '../../lib/
 import { type Clock, nextTurn } from '../../lib/env/time/clock.ts';
 import { type Disk, readWhole, writeFully } from '../../lib/env/disk/disk.ts';
 import { scannedRowsOf } from '../../lib/storage/table/cache/cache-fill.ts';
-import { addDigests, formatDigest } from '../../lib/storage/table/rolling-digest.ts';
-import type { ScanName, ScanRequest, ScanResult } from '../../lib/storage/table/scans.ts';
+import { addDigests, formatDigest } from '../../lib/storage/table/check/rolling-digest.ts';
+import type { ScanName, ScanRequest, ScanResult } from '../../lib/storage/table/read/scans.ts';
 import type {
   AppliedState,
   DueKey,
@@ -30,13 +30,13 @@ import type {
   RenewedValue,
   RenewedValueChanges,
 } from '../../lib/storage/table/store.ts';
-import { TableDigester } from '../../lib/storage/table/table-digest.ts';
+import { TableDigester } from '../../lib/storage/table/check/table-digest.ts';
 import { storedOf } from './log-writer.ts';
 import { rowIdOf, scansOf, sizedRowsOf } from './memory-scans.ts';
 import { boundsOf } from '../../lib/protocol/key-range.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
-import { ExpirySchedule } from '../../lib/storage/table/expiry-schedule.ts';
-import { TableDamage } from '../../lib/storage/table/table-damage.ts';
+import { ExpirySchedule } from '../../lib/storage/table/expiry/expiry-schedule.ts';
+import { TableDamage } from '../../lib/storage/table/check/table-damage.ts';
 
 /** One state of the table. Never changed: each transaction makes the next one. */
 interface TableState {

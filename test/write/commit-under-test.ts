@@ -10,7 +10,7 @@ import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-comm
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
 import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
 import { DiskGuard } from '../../lib/redis/primary/queue-limits/disk-guard.ts';
-import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
+import { ClusterTime } from '../../lib/storage/table/expiry/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { Store } from '../../lib/storage/table/store.ts';

@@ -6,7 +6,7 @@
  *
  * A run can be restored once it has a snapshot. Its latest one is the base.
  */
-import { ReplayBacklog } from '../../storage/table/replay-backlog.ts';
+import { ReplayBacklog } from '../../storage/table/write/replay-backlog.ts';
 import type { Catalog, Span } from '../catalog.ts';
 import type { SnapshotRef } from '../format/object-names.ts';
 

@@ -14,7 +14,7 @@ import { readCurrent, readDataDirectory } from '../../storage/directory/data-dir
 import type { Identity } from '../../storage/directory/identity.ts';
 import { RewindDirectory } from '../../storage/directory/rewind-directory.ts';
 import { type LogGap, type LostRow, type Rescue, rescue } from '../../storage/rescue/rescue.ts';
-import type { KeyGap } from '../../storage/sqlite/table-remains.ts';
+import type { KeyGap } from '../../storage/sqlite/check/table-remains.ts';
 import type { CommandContext } from '../command-context.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 

@@ -6,7 +6,7 @@ import { formatPosition } from '../../protocol/position.ts';
 import { VoteBook } from '../../cluster/votes/vote-book.ts';
 import { hasOriginalFiles, readCurrent, readDataDirectory } from '../../storage/directory/data-directory.ts';
 import { RewindDirectory } from '../../storage/directory/rewind-directory.ts';
-import { markOfTableFile } from '../../storage/sqlite/closed-table.ts';
+import { markOfTableFile } from '../../storage/sqlite/check/closed-table.ts';
 import { MemberList } from '../../cluster/membership/member-list.ts';
 import { type DirectoryVerification, verifyDirectory } from '../../storage/verify/directory-verification.ts';
 import type { Finding } from '../../storage/verify/finding.ts';

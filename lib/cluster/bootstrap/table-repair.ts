@@ -11,7 +11,7 @@ import { LogOnce } from '../../env/observe/log-once.ts';
 import { loggedKey, loggedMessage } from '../../env/observe/logged-key.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { Engine } from '../../storage/engine.ts';
-import { isDamage } from '../../storage/table/table-damage.ts';
+import { isDamage } from '../../storage/table/check/table-damage.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { MemberList } from '../membership/member-list.ts';

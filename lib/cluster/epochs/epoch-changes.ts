@@ -8,7 +8,7 @@ import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import type { EpochBeginKind, Operation } from '../../protocol/operation.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
 import { frameOf } from '../../storage/wal/wal.ts';
 import type { Acknowledgements } from '../../write/acknowledgements.ts';
 import type { ClusterOptions } from '../cluster-options.ts';

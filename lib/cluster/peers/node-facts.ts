@@ -5,7 +5,7 @@ import { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { EpochEndOperation } from '../../protocol/operation.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ReplicaRoleName } from '../../storage/directory/identity.ts';
-import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';

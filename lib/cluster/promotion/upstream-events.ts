@@ -3,7 +3,7 @@ import { type ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { PromotionCoordinator } from './promotion-coordinator.ts';

@@ -31,7 +31,7 @@ import {
   salvagedOperation,
 } from './salvage-file.ts';
 import { putOfRenewal } from '../../protocol/renewal.ts';
-import type { RenewedValues } from '../../storage/table/renewed-values.ts';
+import type { RenewedValues } from '../../storage/table/write/renewed-values.ts';
 import type { PutOperation, RenewOperation } from '../../protocol/operation.ts';
 
 export interface SalvageInput {

@@ -7,8 +7,8 @@ import {
   untriedCheck,
 } from '../../protocol/check-document.ts';
 import { CLOCK_TOLERANCE_MS, CORRECTION_RATE } from '../../protocol/clock-correction.ts';
-import type { ClusterTime } from '../../storage/table/cluster-time.ts';
-import { describeDispute, describeLead } from '../../storage/table/time-of-day.ts';
+import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
+import { describeDispute, describeLead } from '../../storage/table/expiry/time-of-day.ts';
 
 const SET_THE_CLOCK = 'compare `date -u` on the machines, and set the wrong clock; no node needs a restart';
 

@@ -4,7 +4,7 @@ import { boundsOf } from '../../protocol/key-range.ts';
 import type { Queue, QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { ListedKey } from '../../storage/table/scans.ts';
+import type { ListedKey } from '../../storage/table/read/scans.ts';
 
 export type NamedQueue = Pick<Queue, 'key' | 'type'>;
 /** Returns true if a list, sorted set or stream is a job queue. */

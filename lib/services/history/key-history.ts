@@ -23,7 +23,7 @@ import {
 import type { HistoryListener, HistoryRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
 import { hashOfValue } from '../../protocol/renewal.ts';
-import { unlessDamaged } from '../../storage/table/table-damage.ts';
+import { unlessDamaged } from '../../storage/table/check/table-damage.ts';
 
 export interface KeyHistoryDependencies {
   readonly past: Past;

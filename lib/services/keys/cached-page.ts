@@ -6,7 +6,7 @@ import type { KeyDetail } from '../../protocol/key-range.ts';
 import { copyValue } from '../../protocol/value.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { CachedRow } from '../../storage/hot-reads.ts';
-import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/scans.ts';
+import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/read/scans.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 
 export async function readPage(

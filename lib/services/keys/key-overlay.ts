@@ -12,8 +12,8 @@ import { type KeyBounds, type KeyDetail, foldedKey } from '../../protocol/key-ra
 import { isPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import { summaryOf } from '../../protocol/value-summary.ts';
-import type { KeySearch } from '../../storage/table/pending-keys.ts';
-import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/scans.ts';
+import type { KeySearch } from '../../storage/table/write/pending-keys.ts';
+import type { KeyPage, KeyPageRequest, ListedKey } from '../../storage/table/read/scans.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 
 /** Each listing handles its whole overlay in the main thread. Beyond these limits, it waits for the older writes. */

@@ -11,8 +11,8 @@
 import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
-import type { KeyPage } from '../../storage/table/scans.ts';
-import { keysInRowOrder } from '../../storage/table/row-order.ts';
+import type { KeyPage } from '../../storage/table/read/scans.ts';
+import { keysInRowOrder } from '../../storage/table/read/row-order.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { Listed } from './key-listing.ts';
 import type { KeyRemoval } from '../write-api.ts';

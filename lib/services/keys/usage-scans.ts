@@ -2,8 +2,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
 import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
-import { type RowRange, RowUsage } from '../../storage/table/row-usage.ts';
-import type { UsageSlice } from '../../storage/table/usage-slice.ts';
+import { type RowRange, RowUsage } from '../../storage/table/read/row-usage.ts';
+import type { UsageSlice } from '../../storage/table/read/usage-slice.ts';
 import type { EngineSource } from '../engine-source.ts';
 import { UsageTally } from './usage-tally.ts';
 

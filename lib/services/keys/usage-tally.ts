@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/limits.ts';
 import type { FolderUsage, KeySize, UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
-import { NO_USAGE, type UsageSlice, addUsage, keepLargest } from '../../storage/table/usage-slice.ts';
+import { NO_USAGE, type UsageSlice, addUsage, keepLargest } from '../../storage/table/read/usage-slice.ts';
 
 /**
  * Joins the slices of a prefix into one document. The keys of a folder are adjacent, so a folder is complete

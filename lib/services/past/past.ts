@@ -18,7 +18,7 @@ import {
 import type { Batch } from '../../protocol/operation.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { type Clock, nextTurn } from '../../env/time/clock.ts';
-import { type ClockDispute, disputedTime } from '../../storage/table/time-of-day.ts';
+import { type ClockDispute, disputedTime } from '../../storage/table/expiry/time-of-day.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { judgePosition } from '../judge-position.ts';
 import type { ArchivedPast, PastSnapshot } from './archived-past.ts';

@@ -16,7 +16,7 @@ import type { Engine } from '../../storage/engine.ts';
 import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
 import { visitWrites } from '../past/logged-writes.ts';
 import type { Past } from '../past/past.ts';
-import { unlessDamaged } from '../../storage/table/table-damage.ts';
+import { unlessDamaged } from '../../storage/table/check/table-damage.ts';
 
 export interface PageRestorerDependencies {
   readonly engine: Engine;

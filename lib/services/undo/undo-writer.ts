@@ -18,7 +18,7 @@ import { PageRestorer, type PageRestorerDependencies, type RestoredPages } from 
 import { sparesLocks } from './spared-locks.ts';
 import { type KeyFacts, type UndoDecision, decideUndo, unlessExpired } from './undo-decision.ts';
 import { UndoTally } from './undo-tally.ts';
-import { unlessDamaged } from '../../storage/table/table-damage.ts';
+import { unlessDamaged } from '../../storage/table/check/table-damage.ts';
 
 export interface UndoWriterDependencies extends Omit<PageRestorerDependencies, 'commit'> {
   /** The memory for the keys and old values of one slice. */

@@ -11,7 +11,7 @@ import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
-import { INDEXED_OPERATIONS_MIN } from '../../storage/table/indexed-frame.ts';
+import { INDEXED_OPERATIONS_MIN } from '../../storage/table/write/indexed-frame.ts';
 import type { BatchReader } from './batch-reader.ts';
 import { type KeySelection, SelectionIndex } from './key-selection.ts';
 

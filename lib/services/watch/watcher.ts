@@ -16,11 +16,11 @@ import { OperationCursor, decodeRenewal } from '../../protocol/operation-codec.t
 import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import type { TimeOfDay } from '../../storage/table/time-of-day.ts';
-import type { KeyPage } from '../../storage/table/scans.ts';
+import type { TimeOfDay } from '../../storage/table/expiry/time-of-day.ts';
+import type { KeyPage } from '../../storage/table/read/scans.ts';
 import type { ChangeFeed, FeedMember } from './change-feed.ts';
 import type { KeySelection } from './key-selection.ts';
-import type { RenewedValues } from '../../storage/table/renewed-values.ts';
+import type { RenewedValues } from '../../storage/table/write/renewed-values.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 import { OUTLINE_VALUE_BYTES } from '../../protocol/watch-outline.ts';

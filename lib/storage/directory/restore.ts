@@ -6,7 +6,7 @@ import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { identifyBackup, restoreSnapshot } from '../snapshot/install.ts';
-import { markOfClosedTable } from '../sqlite/closed-table.ts';
+import { markOfClosedTable } from '../sqlite/check/closed-table.ts';
 import type { AppliedState } from '../table/store.ts';
 import { type Current, DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
 import type { Identity } from './identity.ts';

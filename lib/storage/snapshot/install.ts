@@ -6,7 +6,7 @@ import { isId } from '../../base/id.ts';
 import { MIB } from '../../base/limits.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import { type AppliedRecord, stateOf } from '../sqlite/applied-record.ts';
-import { TrailerCheck, pageBytesIn, removeTrailer } from '../sqlite/snapshot-trailer.ts';
+import { TrailerCheck, pageBytesIn, removeTrailer } from '../sqlite/copy/snapshot-trailer.ts';
 import { StoreThread } from '../sqlite/store-thread.ts';
 import type { AppliedState } from '../table/store.ts';
 

@@ -6,7 +6,7 @@ import { type LogPoint } from '../../protocol/epoch-history.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
-import { TABLE_FORMAT } from '../sqlite/schema.ts';
+import { TABLE_FORMAT } from '../sqlite/format/schema.ts';
 
 export interface SnapshotDescription extends LogPoint {
   readonly sizeBytes: number;

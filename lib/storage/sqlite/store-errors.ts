@@ -2,7 +2,7 @@
 import { DiskFullError, ShiplogError, isDiskFull, isShiplogError, messageOf } from '../../base/errors.ts';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import { FOREIGN_LOCK_REMEDY } from '../table/foreign-lock.ts';
-import { DamagedTableError, isDamage } from '../table/table-damage.ts';
+import { DamagedTableError, isDamage } from '../table/check/table-damage.ts';
 import { errorOf } from './store-thread.ts';
 
 /** A page that is corrupt, or that the disk can't read. A failed write or sync is no damage: it stops the node. */

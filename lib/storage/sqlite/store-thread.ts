@@ -4,7 +4,7 @@
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { DiskFullError, ShiplogError, isErrorCode, messageOf } from '../../base/errors.ts';
-import { DamagedRowError, DamagedTableError } from '../table/table-damage.ts';
+import { DamagedRowError, DamagedTableError } from '../table/check/table-damage.ts';
 import {
   CLOSE_MESSAGE,
   type StepOf,

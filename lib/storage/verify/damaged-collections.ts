@@ -3,8 +3,8 @@ import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
 import { DamageSearch, type DamagedCollections } from '../../protocol/damage-search.ts';
 import { upperBoundOf } from '../../protocol/key-range.ts';
 import { PAGE_MARK, isAmongPages } from '../../protocol/pages.ts';
-import { WITHIN_BOUNDS } from '../sqlite/key-index.ts';
-import type { openReader } from '../sqlite/sqlite-connection.ts';
+import { WITHIN_BOUNDS } from '../sqlite/check/key-index.ts';
+import type { openReader } from '../sqlite/format/sqlite-connection.ts';
 
 /** The SQL condition for a row that is a collection, or a page of one. */
 const IS_COLLECTION = `substr(CAST(value AS BLOB), 1, ${COLLECTION_MARK.length}) = x'${Buffer.from(COLLECTION_MARK).toString('hex')}'`;

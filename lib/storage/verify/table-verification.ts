@@ -13,11 +13,11 @@
  */
 import { crc32 } from 'node:zlib';
 import type { Disk } from '../../env/disk/disk.ts';
-import type { openReader } from '../sqlite/sqlite-connection.ts';
-import { VALUE_FIELD, checkedDigest } from '../sqlite/row-columns.ts';
-import { TABLE_FORMAT } from '../sqlite/schema.ts';
-import { formatOf } from '../sqlite/table-migration.ts';
-import { unlessDamaged } from '../table/table-damage.ts';
+import type { openReader } from '../sqlite/format/sqlite-connection.ts';
+import { VALUE_FIELD, checkedDigest } from '../sqlite/format/row-columns.ts';
+import { TABLE_FORMAT } from '../sqlite/format/schema.ts';
+import { formatOf } from '../sqlite/format/table-migration.ts';
+import { unlessDamaged } from '../table/check/table-damage.ts';
 import { decodeOperations } from '../../protocol/operation-codec.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
 import { type KeyedRow, formatDeadline } from '../../protocol/row.ts';

@@ -21,7 +21,7 @@ import type {
   EvictionSlice,
   EvictionSliceRequest,
   Victim,
-} from '../../storage/table/eviction-slice.ts';
+} from '../../storage/table/read/eviction-slice.ts';
 import type { Store } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';

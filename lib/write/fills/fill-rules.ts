@@ -11,7 +11,7 @@ import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { AckPolicy, AckSettings } from '../ack-policy.ts';
 import type { ConditionalOperation, Fill } from '../commit-request.ts';
 import type { ReadKeys } from './unshown-fills.ts';
-import { unlessDamaged } from '../../storage/table/table-damage.ts';
+import { unlessDamaged } from '../../storage/table/check/table-damage.ts';
 
 export interface FillRulesOptions {
   readonly table: VisibleTable;

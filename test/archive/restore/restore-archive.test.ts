@@ -7,10 +7,10 @@ import { restoreArchive, type RestoreOptions } from '../../../lib/archive/restor
 import { verifyArchive } from '../../../lib/archive/restore/verify-archive.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
-import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
+import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/format/row-columns.ts';
 import { DataDirectory, readCurrent } from '../../../lib/storage/directory/data-directory.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
-import { openReader } from '../../../lib/storage/sqlite/sqlite-connection.ts';
+import { openReader } from '../../../lib/storage/sqlite/format/sqlite-connection.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { ArchivedLog, failureOf, put, signal, time } from '../archived-log.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';

@@ -20,8 +20,8 @@ import type { IdempotencyOperation, Operation } from '../../../lib/protocol/oper
 import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { hashOfValue } from '../../../lib/protocol/renewal.ts';
 import type { Value } from '../../../lib/protocol/value.ts';
-import { readAppliedRecord } from '../../../lib/storage/sqlite/schema.ts';
-import { openReader } from '../../../lib/storage/sqlite/sqlite-connection.ts';
+import { readAppliedRecord } from '../../../lib/storage/sqlite/format/schema.ts';
+import { openReader } from '../../../lib/storage/sqlite/format/sqlite-connection.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';
 import { effort } from '../../support/effort.ts';

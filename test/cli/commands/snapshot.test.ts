@@ -19,7 +19,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
-import { appendTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
+import { appendTrailer } from '../../../lib/storage/sqlite/copy/snapshot-trailer.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { eventually } from '../../support/cluster.ts';

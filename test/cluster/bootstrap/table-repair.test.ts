@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { stub } from 'sinon';
 import { ROWS_PATH } from '../../../lib/cluster/bootstrap/shared-rows.ts';
 import type { RowRepair } from '../../../lib/storage/table/store.ts';
-import { DamagedRowError, DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
+import { DamagedRowError, DamagedTableError } from '../../../lib/storage/table/check/table-damage.ts';
 import { untilVerdict } from '../../node/checks/verdicts.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';

@@ -6,7 +6,7 @@ import { DiskFullError } from '../../../lib/base/errors.ts';
 import { fileMarkOf, isSameFile } from '../../../lib/env/disk/file-mark.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { SystemError } from '../../../lib/env/system-error.ts';
-import { openUnchecked, openWriter } from '../../../lib/storage/sqlite/sqlite-connection.ts';
+import { openUnchecked, openWriter } from '../../../lib/storage/sqlite/format/sqlite-connection.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';

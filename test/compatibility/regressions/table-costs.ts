@@ -1,7 +1,7 @@
 /** Measures two costs of a node's table that no single call of a workload shows. */
 import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
-import { SCAN_SPAN_MS } from '../../../lib/storage/table/expiry-schedule.ts';
+import { SCAN_SPAN_MS } from '../../../lib/storage/table/expiry/expiry-schedule.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 
 export interface TableCosts {

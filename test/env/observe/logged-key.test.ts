@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { loggedKey, loggedMessage, loggedRange } from '../../../lib/env/observe/logged-key.ts';
 import { throttledWarnings } from '../../../lib/redis/gateway/observe/gateway-log.ts';
-import { DamagedRowError } from '../../../lib/storage/table/table-damage.ts';
+import { DamagedRowError } from '../../../lib/storage/table/check/table-damage.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a key in a log', () => {

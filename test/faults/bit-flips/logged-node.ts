@@ -20,7 +20,7 @@ import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
 import type { Batch } from '../../../lib/protocol/operation.ts';
 import type { KeyedRow } from '../../../lib/protocol/row.ts';
 import { Engine } from '../../../lib/storage/engine.ts';
-import { DamagedTableError, TableDamage } from '../../../lib/storage/table/table-damage.ts';
+import { DamagedTableError, TableDamage } from '../../../lib/storage/table/check/table-damage.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 

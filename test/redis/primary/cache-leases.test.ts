@@ -8,7 +8,7 @@ import {
   leasedKeyBytesOf,
 } from '../../../lib/redis/protocol/cache-lease-document.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import { TimeOfDay } from '../../../lib/storage/table/time-of-day.ts';
+import { TimeOfDay } from '../../../lib/storage/table/expiry/time-of-day.ts';
 import type { CommitOutcome } from '../../../lib/write/commit-request.ts';
 import {
   HONOURED_LEASE_MS,

@@ -11,8 +11,8 @@ import {
   STAGING_MS_MAX,
   type StagingAnswer,
 } from '../../../lib/redis/protocol/staging-document.ts';
-import { INDEXED_OPERATIONS_MIN } from '../../../lib/storage/table/indexed-frame.ts';
-import { TimeOfDay } from '../../../lib/storage/table/time-of-day.ts';
+import { INDEXED_OPERATIONS_MIN } from '../../../lib/storage/table/write/indexed-frame.ts';
+import { TimeOfDay } from '../../../lib/storage/table/expiry/time-of-day.ts';
 import type { Commit, CommitOutcome } from '../../../lib/write/commit-request.ts';
 import { CacheLeaseGranter } from '../../../lib/redis/primary/cache-leases/cache-lease-granter.ts';
 import { StagedTransaction } from '../../../lib/redis/primary/staging/staged-transaction.ts';

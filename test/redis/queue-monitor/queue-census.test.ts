@@ -5,7 +5,7 @@ import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { del, put } from '../../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
-import type { KeyPageRequest } from '../../../lib/storage/table/scans.ts';
+import type { KeyPageRequest } from '../../../lib/storage/table/read/scans.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
 

@@ -7,7 +7,11 @@ import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { RealRandom } from '../../../lib/env/real-random.ts';
 import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
-import { TRAILER_BYTES, appendTrailer, removeTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
+import {
+  TRAILER_BYTES,
+  appendTrailer,
+  removeTrailer,
+} from '../../../lib/storage/sqlite/copy/snapshot-trailer.ts';
 import { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
 import { SnapshotFixture } from '../snapshot/snapshot-fixture.ts';
 

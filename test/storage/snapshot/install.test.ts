@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { restoreSnapshot } from '../../../lib/storage/snapshot/install.ts';
-import { TRAILER_BYTES } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
+import { TRAILER_BYTES } from '../../../lib/storage/sqlite/copy/snapshot-trailer.ts';
 import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { SnapshotFile } from '../../../lib/storage/table/store.ts';
 import {

@@ -10,7 +10,7 @@ import { SnapshotDownload } from '../../../lib/storage/snapshot/snapshot-downloa
 import { SnapshotDraft } from '../../../lib/storage/snapshot/snapshot-draft.ts';
 import type { SnapshotService } from '../../../lib/storage/snapshot/snapshot-service.ts';
 import type { SnapshotFile, Store } from '../../../lib/storage/table/store.ts';
-import { DamagedRowError } from '../../../lib/storage/table/table-damage.ts';
+import { DamagedRowError } from '../../../lib/storage/table/check/table-damage.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { settled, until } from '../../support/until.ts';

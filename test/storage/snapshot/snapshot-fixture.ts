@@ -9,7 +9,7 @@ import {
   SnapshotService,
   type SnapshotServiceOptions,
 } from '../../../lib/storage/snapshot/snapshot-service.ts';
-import { appendTrailer, removeTrailer } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
+import { appendTrailer, removeTrailer } from '../../../lib/storage/sqlite/copy/snapshot-trailer.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import type { AppliedState, SnapshotFile, Store } from '../../../lib/storage/table/store.ts';
 import { FakeClock } from '../../support/fake-clock.ts';

@@ -1,6 +1,6 @@
 import type { Database } from 'better-sqlite3';
-import { receivedResult, runScan } from '../../../lib/storage/sqlite/sqlite-scans.ts';
-import type { Scanner } from '../../../lib/storage/table/scans.ts';
+import { receivedResult, runScan } from '../../../lib/storage/sqlite/read/sqlite-scans.ts';
+import type { Scanner } from '../../../lib/storage/table/read/scans.ts';
 
 /** Runs the store's scans on a connection of the test. */
 export function scannerOf(database: Database): Scanner {

@@ -7,15 +7,15 @@ import SqliteDatabase from 'better-sqlite3';
 import { expect } from 'chai';
 import { DiskFullError, ShiplogError, isShiplogError } from '../../../lib/base/errors.ts';
 import type { KeyedRow } from '../../../lib/protocol/row.ts';
-import { WAL_BYTES_MAX } from '../../../lib/storage/sqlite/sqlite-checkpointer.ts';
+import { WAL_BYTES_MAX } from '../../../lib/storage/sqlite/write/sqlite-checkpointer.ts';
 import {
   createSqliteDatabase,
   rewindSqliteDatabase,
   SqliteStore,
 } from '../../../lib/storage/sqlite/sqlite-store.ts';
-import { pageBytesIn } from '../../../lib/storage/sqlite/snapshot-trailer.ts';
+import { pageBytesIn } from '../../../lib/storage/sqlite/copy/snapshot-trailer.ts';
 import { StoreThread } from '../../../lib/storage/sqlite/store-thread.ts';
-import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/row-columns.ts';
+import { KEYED_ROW_FIELDS } from '../../../lib/storage/sqlite/format/row-columns.ts';
 import type { Store } from '../../../lib/storage/table/store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { answer, del, LogWriter, put, row, storedOf } from '../../support/log-writer.ts';
@@ -26,7 +26,7 @@ import { BINARY } from '../../support/binary-values.ts';
 import { checked, range, storeSuite, TEST_CLUSTER_ID } from './store-suite.ts';
 import type { Batch } from '../../../lib/protocol/operation.ts';
 import { encodeOperations, operationsOf } from '../../../lib/protocol/operation-codec.ts';
-import { DamagedTableError } from '../../../lib/storage/table/table-damage.ts';
+import { DamagedTableError } from '../../../lib/storage/table/check/table-damage.ts';
 import { renewChecksums } from '../../support/damage-row.ts';
 
 storeSuite('SqliteStore (slow)', async () => {

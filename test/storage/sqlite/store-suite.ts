@@ -7,7 +7,7 @@ import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { type KeyDetail, boundsOf, foldedKey } from '../../../lib/protocol/key-range.ts';
 import type { KeyedRow, StoredRow } from '../../../lib/protocol/row.ts';
 import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
-import type { KeyPage, KeyPageRequest } from '../../../lib/storage/table/scans.ts';
+import type { KeyPage, KeyPageRequest } from '../../../lib/storage/table/read/scans.ts';
 import type { RowsCheck, Store, TableCopy } from '../../../lib/storage/table/store.ts';
 import { answer, del, LogWriter, put, row, storedOf, testEpoch } from '../../support/log-writer.ts';
 import { digestOf, rollingDigestOf } from '../../support/memory-store.ts';

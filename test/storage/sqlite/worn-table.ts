@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
-import { indexPages, storeEpochsChecksum } from '../../../lib/storage/sqlite/schema.ts';
+import { indexPages, storeEpochsChecksum } from '../../../lib/storage/sqlite/format/schema.ts';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
-import { checksumOfRow } from '../../../lib/storage/sqlite/row-checksum.ts';
+import { checksumOfRow } from '../../../lib/storage/sqlite/format/row-checksum.ts';
 
 /** All deleted keys and values, and all renewed values, consist of this text. */
 export const DELETED = 'GONE';

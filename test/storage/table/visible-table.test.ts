@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { restore, stub } from 'sinon';
 import { DiskFullError, ShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
-import { INDEXED_OPERATIONS_MIN } from '../../../lib/storage/table/indexed-frame.ts';
+import { INDEXED_OPERATIONS_MIN } from '../../../lib/storage/table/write/indexed-frame.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { row } from '../../support/log-writer.ts';
 import { MemoryStore, digestOf } from '../../support/memory-store.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 
-import { TableDigester } from '../../../../lib/storage/table/table-digest.ts';
+import { TableDigester } from '../../../../lib/storage/table/check/table-digest.ts';
 import type { HistoryTruth, LoggedOperation, NodeEnd } from '../history-truth.ts';
 import { checkEndState, digestOf } from './end-state.ts';
 import { Lineages } from './lineages.ts';

@@ -904,7 +904,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'the time by which keys expire jumps where the clock of the primary is set',
     edits: [
       {
-        file: 'storage/table/cluster-time.ts',
+        file: 'storage/table/expiry/cluster-time.ts',
         from: 'Math.min(Math.abs(missingMs), CORRECTION_RATE * elapsedMs)',
         to: 'Math.max(Math.abs(missingMs), CORRECTION_RATE * 0)',
       },
@@ -918,7 +918,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica hides keys by its own clock instead of the time of the primary',
     edits: [
       {
-        file: 'storage/table/cluster-time.ts',
+        file: 'storage/table/expiry/cluster-time.ts',
         from: '    return Math.floor(this.#ms);',
         to: '    return this.#options.leads() ? Math.floor(this.#ms) : this.#options.clock.wallMs();',
       },

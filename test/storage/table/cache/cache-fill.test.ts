@@ -11,7 +11,7 @@ import type { DataOperation } from '../../../../lib/protocol/operation.ts';
 import type { StoredRow } from '../../../../lib/protocol/row.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../../lib/storage/sqlite/sqlite-store.ts';
 import { scannedRowsOf } from '../../../../lib/storage/table/cache/cache-fill.ts';
-import { TableScrubber } from '../../../../lib/storage/table/table-scrubber.ts';
+import { TableScrubber } from '../../../../lib/storage/table/check/table-scrubber.ts';
 import { VisibleTable } from '../../../../lib/storage/table/visible-table.ts';
 import { changeTable } from '../../../support/damage-row.ts';
 import { LogWriter, del, put } from '../../../support/log-writer.ts';
