@@ -10,7 +10,6 @@ import type { Batch } from '../protocol/operation.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { TableDigester } from '../storage/table/check/table-digest.ts';
 import type { Catalog, Snapshot } from './catalog.ts';
-import { cutBatch } from './cut-batch.ts';
 import { decodeLogObject, type LogContent } from './format/log-object.ts';
 import { partsOf } from './format/manifest.ts';
 import { damagedObject, missingObject } from './format/object-errors.ts';
@@ -20,6 +19,8 @@ import { coverLog, type LineLogObject, logOnLine } from './log-cover.ts';
 import type { ListedObject, ObjectStore } from './object-store.ts';
 import { readAhead } from './read-ahead.ts';
 import type { RestorePlan } from './restore-plan.ts';
+import { OperationCursor } from '../protocol/operation-codec.ts';
+import { encodeFrame, FRAME_HEADER_BYTES } from '../storage/wal/frame.ts';
 
 export interface ReaderOptions {
   readonly store: ObjectStore;
@@ -188,4 +189,25 @@ function contentAfter(
     throw damagedObject(object.name, `none of its frames ends with its epoch, at LSN ${object.throughLsn}`);
   }
   return { chainBefore, batches };
+}
+
+/**
+ * Returns the beginning of a batch, through `throughLsn`. The writes of several clients share a frame, so the
+ * position of a write may lie inside one.
+ *
+ * The result has the chain of a frame with only these operations. No log of the cluster has that chain.
+ */
+function cutBatch(batch: Batch, throughLsn: number, chainBefore: number): Batch {
+  const { firstLsn, epochNumber, wallMs } = batch;
+  const operationCount = throughLsn - firstLsn + 1;
+  const cursor = new OperationCursor(batch.payload);
+  for (let index = 0; index < operationCount; index += 1) cursor.next();
+  const payload = batch.payload.subarray(0, cursor.end);
+  const { chain } = encodeFrame(
+    { firstLsn, epochNumber, wallMs, operationCount, payloads: [payload] },
+    Buffer.allocUnsafe(FRAME_HEADER_BYTES + payload.length),
+    0,
+    { chain: chainBefore, seed: 0 },
+  );
+  return { firstLsn, lastLsn: throughLsn, epochNumber, wallMs, chain, payload };
 }

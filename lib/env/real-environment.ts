@@ -1,9 +1,10 @@
+import { randomBytes } from 'node:crypto';
 import type { Environment } from './environment.ts';
 import { RealClock } from './time/real-clock.ts';
 import { RealDisk } from './disk/real-disk.ts';
-import { RealRandom } from './real-random.ts';
 import { RealTransport } from './network/real-transport.ts';
 import type { TlsCredentials } from './network/tls-credentials.ts';
+import type { Random } from './random.ts';
 
 export interface RealEnvironmentOptions {
   readonly connectTimeoutMs?: number;
@@ -20,4 +21,16 @@ export function createRealEnvironment(options: RealEnvironmentOptions = {}): Env
     random: new RealRandom(),
     transport: new RealTransport({ clock, ...options }),
   };
+}
+
+export class RealRandom implements Random {
+  /** Uses the system's cryptographic source, because cluster and epoch ids must never collide. */
+  bytes(count: number): Buffer {
+    return randomBytes(count);
+  }
+
+  /** Uses the cheap `Math.random`, which is good enough because callers use the result only for jitter. */
+  uniform(): number {
+    return Math.random();
+  }
 }

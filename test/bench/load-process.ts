@@ -4,7 +4,7 @@ import { LoadGenerator } from '../../lib/tools/load-generator/load-generator.ts'
 import { type Workload, mixedWorkload } from '../../lib/tools/load-generator/workload.ts';
 import { realRawConnect } from '../../lib/env/network/real-raw-connection.ts';
 import { NO_TLS } from '../../lib/env/network/tls-credentials.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { withLogin } from './deployed/postgres-protocol.ts';
 import { fillOrder } from './fill-order.ts';

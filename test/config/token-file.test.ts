@@ -19,7 +19,7 @@ import { createTokenReloader } from '../../lib/config/token-reloader.ts';
 import type { FileReloader } from '../../lib/config/file-reloader.ts';
 import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { RealDisk } from '../../lib/env/disk/real-disk.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 
 const ONE = '1'.repeat(32);
 const TWO = `${'two-._~+/'.repeat(4)}==`;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { randomId } from '../../lib/env/random.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 
 describe('RealRandom', () => {
   const random = new RealRandom();

@@ -3,7 +3,7 @@ import { BodyBudget } from '../../lib/base/body-budget.ts';
 import { LIMITS } from '../../lib/base/limits.ts';
 import { NO_TLS, type TlsCredentials } from '../../lib/env/network/tls-credentials.ts';
 import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 import type { Clock } from '../../lib/env/time/clock.ts';
 import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { AccessGuard } from '../../lib/http/access/access-guard.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type AccessToken, SCOPES, type Scope } from '../../lib/protocol/access-token.ts';
 import { formatToken, newToken } from '../../lib/config/token-file.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 import { type Finished, shiplog } from '../cli/shiplog-process.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 

@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { SCOPES } from '../../lib/protocol/access-token.ts';
 import type { BenchDocument } from '../../lib/cli/bench/bench-report.ts';
 import { formatToken, newToken } from '../../lib/config/token-file.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 import { type Finished, shiplog } from '../cli/shiplog-process.ts';
 import { type Flags, type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import type { Disk } from '../../lib/env/disk/disk.ts';
 import { RealDisk } from '../../lib/env/disk/real-disk.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import { RealRandom } from '../../lib/env/real-random.ts';
+import { RealRandom } from '../../lib/env/real-environment.ts';
 import { RealClock } from '../../lib/env/time/real-clock.ts';
 import { EpochHistory } from '../../lib/protocol/epoch-history.ts';
 import type { Operation } from '../../lib/protocol/operation.ts';

@@ -15,8 +15,7 @@ import type { ArchiveOptions } from '../archive-options.ts';
 import { buildCatalog, type Catalog } from '../catalog.ts';
 import type { ArchiveObject } from '../format/object-names.ts';
 import { loadCatalog, turnIfLarge } from '../load-catalog.ts';
-import { totalBytes } from '../object-store.ts';
-import { deleteObjects, type Deletion } from './delete-objects.ts';
+import { totalBytes, type ListedObject, type ObjectStore } from '../object-store.ts';
 import { GracePeriod } from './grace-period.ts';
 import { joinLog } from './join-log.ts';
 import { planJoins } from './join-plan.ts';
@@ -51,6 +50,7 @@ export interface PassResult {
 
 /** A backlog of joins must not keep the next pass, and with it the size bound, waiting. */
 const JOIN_RUNS_PER_PASS_MAX = 48;
+const PARALLEL_DELETES_MAX = 16;
 
 export class ArchiveCleaner {
   readonly #options: CleanerOptions;
@@ -203,4 +203,34 @@ function whyNotLatest({ history, rivalEpochs }: Catalog, own: EpochRef): string 
     `${own.number}. A restore may follow the other one, and nothing expires. If this node is the rightful ` +
     `primary, run "shiplog promote --force" on it until its epoch is above ${rival.number}`
   );
+}
+
+interface Deletion {
+  readonly deleted: readonly ListedObject[];
+  /** Why the first deletion that failed did so. */
+  readonly failure: string | undefined;
+}
+
+/**
+ * Deletes objects, several at a time. An object that the store refuses to delete does not keep the others. If
+ * all requests of a round fail, the store is taken to be down, and the rest is left.
+ */
+async function deleteObjects(
+  store: ObjectStore,
+  objects: readonly ListedObject[],
+  signal: AbortSignal,
+): Promise<Deletion> {
+  const deleted: ListedObject[] = [];
+  let failure: string | undefined;
+  for (let start = 0; start < objects.length; start += PARALLEL_DELETES_MAX) {
+    const round = objects.slice(start, start + PARALLEL_DELETES_MAX);
+    const results = await Promise.allSettled(round.map(({ name }) => store.delete(name, signal)));
+    signal.throwIfAborted();
+    for (const [index, result] of results.entries()) {
+      if (result.status === 'fulfilled') deleted.push(round[index]!);
+      else failure ??= messageOf(result.reason);
+    }
+    if (results.every(({ status }) => status === 'rejected')) break;
+  }
+  return { deleted, failure };
 }

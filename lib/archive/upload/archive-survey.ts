@@ -2,16 +2,18 @@
  * Lists the archive and decides where the archiver goes on. This happens at the start of a term, and again only
  * if the archive seems to have lost objects.
  */
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Catalog } from '../catalog.ts';
 import { manifestName } from '../format/object-names.ts';
 import { loadCatalog } from '../load-catalog.ts';
 import { getOrDamage } from '../object-store.ts';
 import type { ArchiveTerm } from './archive-term.ts';
 import { findResumePoint, hasForeignWrites } from './find-resume-point.ts';
-import { measureInheritedWork } from './inherited-work.ts';
 import { MARK_PAUSE_MS_MAX } from './mark-writer.ts';
 import { toTimeOfDay } from '../../protocol/clock-correction.ts';
+import { replayBytesOf } from '../format/log-object.ts';
+import type { LogRun } from './archive-progress.ts';
+import type { ArchiveSource } from './archive-source.ts';
 
 /** While it stores objects, the archiver checks after this many intervals that the base still exists. */
 const CHECK_INTERVAL_COUNT = 6;
@@ -135,5 +137,31 @@ export class ArchiveSurvey {
     const isAhead = endOf(catalog) > source.wal.end.lsn;
     if (hasShrunk || hasOpenGap || isAhead) this.#isDue = true;
     progress.noteCatalog(catalog);
+  }
+}
+
+/**
+ * Returns the bytes that a restore of an earlier archiver's run replays. Compression hides them in the archive, so
+ * the node's own log has to tell. A little log can renew any number of bytes, so the result is Infinity if this node
+ * can't read all renewals. Never rejects.
+ */
+async function measureInheritedWork(
+  source: Pick<ArchiveSource, 'wal' | 'logger'>,
+  { base, uploadedLsn }: LogRun,
+  signal: AbortSignal,
+): Promise<number> {
+  const { wal, logger } = source;
+  if (base === undefined || base.lsn === uploadedLsn) return 0;
+  if (base.lsn < wal.start.lsn) return Infinity;
+  let bytes = 0;
+  try {
+    for await (const batch of wal.readBatches(base.lsn)) {
+      if (signal.aborted || batch.firstLsn > uploadedLsn) break;
+      bytes += replayBytesOf(batch);
+    }
+    return bytes;
+  } catch (error) {
+    logger.info("can not measure the log after the archive's last snapshot", { reason: messageOf(error) });
+    return Infinity;
   }
 }

@@ -20,7 +20,6 @@ import { type DataAnswer, problemAnswer, withStamp } from '../answer/data-answer
 import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { RequestWarnings } from '../traffic/request-warnings.ts';
 import { batchCall } from './batch.ts';
 import type { CallAccounting } from './call-accounting.ts';
 import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
@@ -33,6 +32,8 @@ import { SET } from './set.ts';
 import { TOUCH } from './touch.ts';
 import type { ParseWrite } from './write-call.ts';
 import { routeAtOnce } from './write-route.ts';
+
+const WARNING_INTERVAL_MS = 60_000;
 
 /** What a node's extension adds to the data calls. */
 export interface CallExtension {
@@ -204,4 +205,23 @@ export class DataCalls implements CallContext {
 function admit(request: DataRequest): void {
   if (request.grant.isLimited) (request.call.prefixRule ?? refuseLimited)(request.grant, request);
   request.call.admit?.(request);
+}
+
+/** Logs the warnings that clients get in the header `Shiplog-Warning`, at most one a minute for each route. */
+class RequestWarnings {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #loggedMs = new Map<string, number>();
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  log(route: string, warning: string, token: string | undefined, client: string | null | undefined): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - (this.#loggedMs.get(route) ?? -Infinity) < WARNING_INTERVAL_MS) return;
+    this.#loggedMs.set(route, nowMs);
+    this.#logger.warn('a request may not do what its client expects', { route, warning, token, client });
+  }
 }

@@ -1,13 +1,13 @@
 /** The routes that report status, health and metrics to people, monitors and load balancers. */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Scope } from '../../protocol/access-token.ts';
-import type { NodeRole, NodeStatus } from '../../protocol/status-document.ts';
+import type { NodeRole, NodeStatus, LimitedStatus } from '../../protocol/status-document.ts';
 import type { NodeApi, Verdict } from '../../node/node-api.ts';
-import { limitedStatusOf } from '../access/limited-status.ts';
 import { noKeys } from '../access/prefix-rules.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';
 import { welcomePage } from '../answer/welcome-page.ts';
+import type { Grant } from '../access/grant.ts';
 
 type Report = NodeApi['report'];
 
@@ -141,5 +141,45 @@ function demandsOf(ctx: HttpContext): {
   return {
     lagMsMax: parameters.durationMs('max_lag'),
     mustBeInStep: parameters.has('step') && parameters.get('step') !== 'false',
+  };
+}
+
+/**
+ * Returns what a limited token may see of a node's status. The fields are copied one by one, so that a new
+ * field stays hidden until it is added here.
+ */
+function limitedStatusOf(status: NodeStatus, { name, prefixes = [], quotaName }: Grant): LimitedStatus {
+  return {
+    name: status.name,
+    nodeId: status.nodeId,
+    version: status.version,
+    role: status.role,
+    readReplica: status.readReplica,
+    state: status.state,
+    url: status.url,
+    dataDirectory: status.dataDirectory,
+    clusterId: status.clusterId,
+    epoch: status.epoch,
+    history: status.history,
+    positions: status.positions,
+    inStep: status.inStep,
+    doubt: status.doubt,
+    mayBeDeposed: status.mayBeDeposed,
+    readDefault: status.readDefault,
+    readBound: status.readBound,
+    uptimeMs: status.uptimeMs,
+    timeMs: status.timeMs,
+    upstream: status.upstream,
+    members: status.members,
+    followers: status.followers,
+    promise: status.promise,
+    fence: status.fence,
+    failover: status.failover,
+    formats: status.formats,
+    table: status.table,
+    quotas: status.quotas.filter((quota) => quota.name === quotaName),
+    tasks: [],
+    salvage: [],
+    token: { name: name ?? null, prefixes },
   };
 }

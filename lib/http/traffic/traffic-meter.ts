@@ -6,9 +6,9 @@ import {
   noCalls,
   sumClients,
   sumKeys,
+  type ClientTraffic,
 } from '../../protocol/traffic-document.ts';
 import type { Environment } from '../../env/environment.ts';
-import { ClientCounts } from './client-counts.ts';
 import { KeySample } from './key-sample.ts';
 
 export interface TrafficSlice {
@@ -20,6 +20,8 @@ export interface TrafficSlice {
 const SLICE_MS = 5_000;
 const WINDOW_MS = 60_000;
 const SHOWN_MAX = 100;
+/** Further clients share one entry for each token. */
+const CLIENTS_MAX = 1_000;
 
 export class TrafficMeter {
   readonly #environment: Pick<Environment, 'clock' | 'random'>;
@@ -83,4 +85,24 @@ export class TrafficMeter {
 /** A missing key and a failed condition are results, not refusals. */
 export function isRefusal(status: number): boolean {
   return status >= 400 && status !== 404 && status !== 412;
+}
+
+/** Counts calls by token and address, in bounded memory. */
+class ClientCounts {
+  readonly entries: ClientTraffic[] = [];
+  readonly #byToken = new Map<string | null, Map<string | null, ClientTraffic>>();
+
+  /** Returns the counts of a client, for the caller to raise. */
+  of(token: string | null, address: string | null): CallCounts {
+    return this.#byToken.get(token)?.get(address) ?? this.#insert(token, address);
+  }
+
+  #insert(token: string | null, address: string | null): CallCounts {
+    if (address !== null && this.entries.length >= CLIENTS_MAX) return this.of(token, null);
+    const entry = { token, address, ...noCalls() };
+    const byAddress = this.#byToken.get(token) ?? new Map<string | null, ClientTraffic>();
+    this.#byToken.set(token, byAddress.set(address, entry));
+    this.entries.push(entry);
+    return entry;
+  }
 }

@@ -1,11 +1,10 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
-import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
+import type { UsageDocument, UsageRequest, FolderUsage, KeySize } from '../../protocol/usage-document.ts';
 import { type RowRange, RowUsage } from '../../storage/table/read/row-usage.ts';
-import type { UsageSlice } from '../../storage/table/read/usage-slice.ts';
+import { type UsageSlice, NO_USAGE, addUsage, keepLargest } from '../../storage/table/read/usage-slice.ts';
 import type { EngineSource } from '../engine-source.ts';
-import { UsageTally } from './usage-tally.ts';
 
 /** A scan in row order holds all folders and collections in memory. It gives up beyond this many. */
 const HELD_ENTRIES_MAX = 20_000;
@@ -77,5 +76,57 @@ export class UsageScans {
       rows = slice.next;
     }
     return undefined;
+  }
+}
+
+/**
+ * Joins the slices of a prefix into one document. The keys of a folder are adjacent, so a folder is complete
+ * when the next one begins. The tally therefore holds only the largest folders, however many there are.
+ */
+class UsageTally {
+  readonly #request: UsageRequest;
+  readonly #folders: FolderUsage[] = [];
+  readonly #largestKeys: KeySize[] = [];
+  #openFolder: FolderUsage | undefined;
+  #others = NO_USAGE;
+  #otherCount = 0;
+  #direct = NO_USAGE;
+
+  constructor(request: UsageRequest) {
+    this.#request = request;
+  }
+
+  add({ folders, direct, largestKeys }: UsageSlice): void {
+    for (const folder of folders) {
+      if (folder.prefix === this.#openFolder?.prefix) {
+        this.#openFolder = { prefix: folder.prefix, ...addUsage(this.#openFolder, folder) };
+      } else {
+        this.#closeFolder();
+        this.#openFolder = folder;
+      }
+    }
+    this.#direct = addUsage(this.#direct, direct);
+    for (const key of largestKeys) keepLargest(this.#largestKeys, key, LIMITS.usageKeys);
+  }
+
+  finish(): UsageDocument {
+    this.#closeFolder();
+    return {
+      prefix: this.#request.prefix,
+      delimiter: this.#request.delimiter,
+      total: [...this.#folders, this.#others].reduce(addUsage, this.#direct),
+      folders: this.#folders,
+      otherFolders: { count: this.#otherCount, ...this.#others },
+      direct: this.#direct,
+      largestKeys: this.#largestKeys,
+    };
+  }
+
+  #closeFolder(): void {
+    const dropped = this.#openFolder && keepLargest(this.#folders, this.#openFolder, this.#request.limit);
+    this.#openFolder = undefined;
+    if (dropped === undefined) return;
+    this.#others = addUsage(this.#others, dropped);
+    this.#otherCount += 1;
   }
 }

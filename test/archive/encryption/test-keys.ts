@@ -2,7 +2,7 @@ import { ArchiveKey } from '../../../lib/archive/encryption/archive-keys.ts';
 import { EncryptingStore } from '../../../lib/archive/encryption/encrypting-store.ts';
 import { KeyFile } from '../../../lib/archive/encryption/key-file.ts';
 import type { ObjectStore } from '../../../lib/archive/object-store.ts';
-import { RealRandom } from '../../../lib/env/real-random.ts';
+import { RealRandom } from '../../../lib/env/real-environment.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 
 export const [FIRST, SECOND, WRONG] = ['1', '2', 'f'].map((digit) => digit.repeat(64)) as [

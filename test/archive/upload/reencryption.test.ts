@@ -9,7 +9,7 @@ import { ObjectStoreError } from '../../../lib/archive/stores/object-store-error
 import type { ArchiveTerm } from '../../../lib/archive/upload/archive-term.ts';
 import { Reencryption } from '../../../lib/archive/upload/reencryption.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
-import { RealRandom } from '../../../lib/env/real-random.ts';
+import { RealRandom } from '../../../lib/env/real-environment.ts';
 import { S3Error } from '../../../lib/s3/s3-bucket.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { FakeClock } from '../../support/fake-clock.ts';

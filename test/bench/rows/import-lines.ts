@@ -2,7 +2,7 @@
 import { type AccessOptions, openAccess } from '../../../lib/client/admin/access.ts';
 import { ImportUpload } from '../../../lib/client/admin/import-upload.ts';
 import { randomId } from '../../../lib/env/random.ts';
-import { RealRandom } from '../../../lib/env/real-random.ts';
+import { RealRandom } from '../../../lib/env/real-environment.ts';
 
 const LINES_PER_PIECE = 2_000;
 

@@ -5,7 +5,7 @@ import { createSandbox } from 'sinon';
 import { messageOf } from '../../../lib/base/errors.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
-import { RealRandom } from '../../../lib/env/real-random.ts';
+import { RealRandom } from '../../../lib/env/real-environment.ts';
 import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
 import {
   TRAILER_BYTES,

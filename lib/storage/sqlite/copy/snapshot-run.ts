@@ -11,10 +11,11 @@ import { assert } from '../../../base/errors.ts';
 import { EpochHistory } from '../../../protocol/epoch-history.ts';
 import { SnapshotDraft } from '../../snapshot/snapshot-draft.ts';
 import type { SnapshotFile } from '../../table/store.ts';
-import { flushingCopy } from './copy-flush.ts';
 import type { KnownStates } from '../check/known-states.ts';
 import type { ExportResult } from '../store-calls.ts';
-import type { StoreThread } from '../store-thread.ts';
+import { type StoreThread, errorOf } from '../store-thread.ts';
+import { RealClock } from '../../../env/time/real-clock.ts';
+import { EarlyFlush } from '../write/early-flush.ts';
 
 /** Stands in for the epoch of a new database, in which none has begun yet. */
 const NO_EPOCH = { number: 0, id: '0'.repeat(32) } as const;
@@ -76,4 +77,23 @@ export async function removeCopy(path: string): Promise<void> {
 function describe(path: string, { epochs, ...copy }: ExportResult): Omit<SnapshotFile, 'sha256'> {
   const { number, id } = new EpochHistory(epochs).epochAt(copy.lsn) ?? NO_EPOCH;
   return { ...copy, path, epoch: { number, id } };
+}
+
+/**
+ * Awaits `copying`, and meanwhile syncs the file that it writes. The copy need not be durable, but the kernel would
+ * otherwise write all of it in one burst, and the log's syncs would wait behind that.
+ * @throws ShiplogError `store-failed` if a sync fails. The file may then lack pages.
+ */
+async function flushingCopy<Result>(path: string, copying: Promise<Result>): Promise<Result> {
+  const flush = new EarlyFlush(path, new RealClock());
+  try {
+    return await flush.during(copying);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code !== 'EIO') throw error;
+    throw errorOf(code, `can't sync ${path}: ${message}`, error);
+  } finally {
+    // This drops SQLite's locks on the copy, which no other process uses.
+    await flush.close();
+  }
 }

@@ -7,7 +7,7 @@
  *   epochs         the epoch history up to that position
  *   epochs_crc     one row: the checksum of `epochs`
  *   answers        idempotency records: see idempotency-table.ts
- *   renewed        the values that the log's renewals leave out: see renewed-table.ts
+ *   renewed        the values that the log's renewals leave out: see table/write/renewed-values.ts
  *
  * All tables change in one transaction, so the rows always match the position (compare etcd#13766).
  *

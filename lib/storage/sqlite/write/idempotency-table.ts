@@ -9,11 +9,16 @@ import type { Database, Statement } from 'better-sqlite3';
 import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../../base/limits.ts';
 import { FINGERPRINT_BYTES, OperationCursor } from '../../../protocol/operation-codec.ts';
-import type { IdempotencyBounds } from '../../table/write/idempotency-bounds.ts';
 import type { IdempotencyRecord } from '../../../protocol/idempotency-record.ts';
 import { DamagedTableError } from '../../table/check/table-damage.ts';
 import type { ShortSleeps } from './short-sleeps.ts';
 import { SurplusRecords } from './surplus-records.ts';
+
+/** A table removes the idempotency records that exceed either bound. */
+export interface IdempotencyBounds {
+  readonly keptMs: number;
+  readonly countMax: number;
+}
 
 export const DEFAULT_IDEMPOTENCY_BOUNDS: IdempotencyBounds = {
   keptMs: LIMITS.idempotencyMs,

@@ -8,15 +8,14 @@ import { type KeyedRow, digestOfRow } from '../../../protocol/row.ts';
 import { SHORT_TEXT_BYTES_MAX } from '../../../base/text-hash.ts';
 import { isText } from '../../../base/utf8.ts';
 import { WRITER_CACHE_BYTES } from '../../table/apply-plan.ts';
-import type { IdempotencyBounds } from '../../table/write/idempotency-bounds.ts';
 import { RollingDigest } from '../../table/check/rolling-digest.ts';
 import type { RowHints } from '../read/row-hints.ts';
-import type { RowRepair, RowsCheck } from '../../table/store.ts';
+import type { RowRepair, RowsCheck, RenewedValue, RenewedValueChanges } from '../../table/store.ts';
 import { unlessDamaged } from '../../table/check/table-damage.ts';
 import { damagedIndex, prepareAbsenceProof } from '../check/key-index.ts';
 import { TableScan } from '../check/table-scan.ts';
 import { ExpiryBlocks, blockOf } from '../format/expiry-blocks.ts';
-import { IdempotencyTable, idempotencyRecordsIn } from './idempotency-table.ts';
+import { type IdempotencyBounds, IdempotencyTable, idempotencyRecordsIn } from './idempotency-table.ts';
 import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
 import { hasHadPages, indexPages, readAppliedState, replaceEpochs } from '../format/schema.ts';
@@ -35,7 +34,6 @@ import { RangeTallies } from '../check/range-tallies.ts';
 import { openUnchecked } from '../format/sqlite-connection.ts';
 import type { KeyBounds } from '../../../protocol/key-range.ts';
 import { PrefixMeters } from './prefix-meters.ts';
-import { changeRenewedValues } from './renewed-table.ts';
 
 /** `emptyWal` waits this long for readers. That suffices for single-row reads, but not for an export. */
 const EMPTYING_WAIT_MS = 100;
@@ -55,6 +53,8 @@ const INCREMENTAL = 2;
 const PAGES_PER_STEP = 512;
 /** Otherwise, each transaction releases the pages of this many steps. */
 const STEPS_PER_TRANSACTION = 8;
+/** A transaction removes at most this many values more than it adds, so that it stays short. */
+const EXTRA_REMOVALS_MAX = 1024;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
@@ -455,4 +455,21 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   const order = rowIds.map((rowId, entry) => rowId * count + entry).sort();
   // `%` can be negative for a negative row id. Shiplog never creates such ids, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);
+}
+
+/** Writes the table `renewed`, which storage/table/write/renewed-values explains. */
+function changeRenewedValues(database: Database, changes: RenewedValueChanges): void {
+  const { values, removedThroughLsn } = changes;
+  if (values.length > 0) keepRenewedValues(database, values);
+  database
+    .prepare('DELETE FROM renewed WHERE rowid IN (SELECT rowid FROM renewed WHERE last_lsn <= ? LIMIT ?)')
+    .run(removedThroughLsn, values.length + EXTRA_REMOVALS_MAX);
+}
+
+function keepRenewedValues(database: Database, values: readonly RenewedValue[]): void {
+  const upsert = database.prepare(
+    'INSERT INTO renewed(id, last_lsn, value) VALUES (?, ?, ?) ' +
+      'ON CONFLICT(id) DO UPDATE SET last_lsn = max(last_lsn, excluded.last_lsn)',
+  );
+  for (const { id, lastLsn, value } of values) upsert.run(id, lastLsn, value);
 }

@@ -9,7 +9,7 @@ import { messageOf } from '../../../../lib/base/errors.ts';
 import { MIB } from '../../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../../lib/env/observe/logger.ts';
 import { RealDisk } from '../../../../lib/env/disk/real-disk.ts';
-import { RealRandom } from '../../../../lib/env/real-random.ts';
+import { RealRandom } from '../../../../lib/env/real-environment.ts';
 import { restoreDirectory } from '../../../../lib/storage/directory/restore.ts';
 import type { SnapshotDraft } from '../../../../lib/storage/snapshot/snapshot-draft.ts';
 import { prepareRowInsert } from '../../../../lib/storage/sqlite/format/row-columns.ts';

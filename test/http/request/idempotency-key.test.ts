@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { type HashedPart, sha256Of } from '../../../lib/http/request/sha256-of-parts.ts';
+import { type HashedPart, sha256Of } from '../../../lib/http/request/idempotency-key.ts';
 
 function partOf(text: string, isBytes: boolean): HashedPart {
   const bytes = Buffer.from(`[${text}]`);
