@@ -156,7 +156,7 @@ export interface RedisResults {
  */
 export type RedisReply = number | { readonly error: string } | { readonly encoded: string };
 
-/** The gateway runs a request itself if the primary declines it. docs/redis/metrics.md explains the reasons. */
+/** The gateway runs a request itself if the primary declines it. docs/redis/monitoring.md has the reasons. */
 export const DECLINE_REASONS = [
   'closed',
   'unknown-script',
