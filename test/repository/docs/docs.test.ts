@@ -139,14 +139,8 @@ describe('the manual', () => {
 
   async function type(shell: TypingShell, line: string): Promise<void> {
     const { command, expected } = parseLine(line);
-    let output = (await run(shell, command)).stdout;
-    if (expected === undefined) return;
-    // A replica may be behind for a moment, as the manual says: a read that asks for no position may be
-    // repeated.
-    for (let tries = 0; tries < 100 && isPlainRead(command) && output !== expected; tries += 1) {
-      output = (await run(shell, `sleep 0.1; ${command}`)).stdout;
-    }
-    expect(output).to.equal(expected);
+    const { stdout } = await run(shell, command);
+    if (expected !== undefined) expect(stdout).to.equal(expected);
   }
 
   async function run(shell: TypingShell, command: string): Promise<TypedLine> {
@@ -184,10 +178,6 @@ function linesOf(code: string): readonly string[] {
 function parseLine(line: string): { readonly command: string; readonly expected: string | undefined } {
   const [, command, expected] = /^(.*?)(?:\s+# (?:→ (.*)|.*))?$/.exec(line)!;
   return { command: command!, expected };
-}
-
-function isPlainRead(command: string): boolean {
-  return command.includes('/get/') && !command.includes('min=');
 }
 
 function startCluster(directory: string, command: string): ChildProcess {
