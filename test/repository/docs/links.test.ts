@@ -15,7 +15,11 @@ interface Link {
 
 const PROJECT = resolve(import.meta.dirname, '../../..');
 const PAGES = globSync('docs/**/*.md', { cwd: PROJECT });
-const OLDEST_PEER = { version: '1.2.0', commit: '94bfe758' };
+/** Users keep the files that they have copied from these releases. */
+const COPIED_RELEASES = [
+  { version: '1.2.0', commit: '94bfe758' },
+  { version: '2.0.0', commit: 'a5b3fede' },
+];
 
 describe('links to the manual', () => {
   it('lead from every document to files and headings that exist', () => {
@@ -31,15 +35,17 @@ describe('links to the manual', () => {
     expect(pointers.filter(isBroken)).to.deep.equal([]);
   });
 
-  it('resolve in the alerts, the dashboard and the units that users have copied from 1.2.0', function () {
-    if (!isInHistory(OLDEST_PEER)) this.skip();
-    const { commit } = OLDEST_PEER;
-    const monitoring = git('grep', '-h', '', commit, '--', 'config/prometheus', 'config/grafana');
-    const units = git('grep', '-h', '^Documentation=', commit, '--', 'config/systemd');
-    const pointers = pointersIn(commit, monitoring + units);
-    expect(pointers.length).to.be.greaterThan(0);
-    expect(pointers.filter(isBroken)).to.deep.equal([]);
-  });
+  for (const release of COPIED_RELEASES) {
+    it(`resolve in the alerts, the dashboard and the units of ${release.version}`, function () {
+      if (!isInHistory(release)) this.skip();
+      const { commit } = release;
+      const monitoring = git('grep', '-h', '', commit, '--', 'config/prometheus', 'config/grafana');
+      const units = git('grep', '-h', '^Documentation=', commit, '--', 'config/systemd');
+      const pointers = pointersIn(commit, monitoring + units);
+      expect(pointers.length).to.be.greaterThan(0);
+      expect(pointers.filter(isBroken)).to.deep.equal([]);
+    });
+  }
 });
 
 describe("the manual's pages", () => {
