@@ -307,7 +307,7 @@ export class ValueEditor {
       return say(this.#note, 'This collection is too large for a browser. Use shiplog export.', 'bad');
     }
     say(this.#note, 'Reading all members …');
-    const whole = await readWholeCollection((request) => this.#access.db.readMembers(key, request), value);
+    const whole = await readWholeCollection((request) => this.#access.db.readMembers(key, request));
     download(key, asOneValue(whole));
     const remark = whole.hasChanged
       ? ' The key has changed meanwhile, so some may be missing or repeated.'

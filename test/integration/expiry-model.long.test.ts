@@ -80,7 +80,11 @@ describe('keys that expire in a pair', () => {
 
     await writeRound(a);
     await b.caughtUpWith(a);
+    // Release 1.2.0 does not run beside this one.
+    await b.kill();
+    await killAndUpgrade(a);
     await killAndUpgrade(b);
+    await cluster.inStep();
     await writeRound(a);
     await replay(a);
     await b.caughtUpWith(a);

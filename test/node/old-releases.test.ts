@@ -11,8 +11,9 @@ import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluste
 import { checkOf, untilVerdict } from './checks/verdicts.ts';
 
 const RELEASE_1_1 = { 'shiplog-write-level': '13' };
+const RELEASE_1_2 = { 'shiplog-write-level': '14', 'shiplog-release': '1.2.0' };
 
-describe('a node of a release before 1.2.0', () => {
+describe('a node of a release before 2.0.0', () => {
   /** These headers take the place of the level that a node states. */
   let stated: Readonly<Record<string, string>>;
   let cluster: MemoryCluster;
@@ -39,7 +40,11 @@ describe('a node of a release before 1.2.0', () => {
 
   const membersOf = ({ node }: Machine): readonly Member[] => node.report.status().members;
 
-  for (const [what, headers] of Object.entries({ 'a lower level': RELEASE_1_1, 'no level': {} })) {
+  for (const [what, headers] of Object.entries({
+    'release 1.2': RELEASE_1_2,
+    'a lower level': RELEASE_1_1,
+    'no level': {},
+  })) {
     it(`gets no log if it states ${what}, and follows once it is upgraded`, async () => {
       await joinAndStop();
       await cluster.clock.until(a.put('key', 'value'));
@@ -64,16 +69,6 @@ describe('a node of a release before 1.2.0', () => {
     await b.stop();
     await cluster.clock.advance(61_000);
     expect(checkOf(a, 'log-format')).to.include({ verdict: 'ok' });
-  });
-
-  it('downloads no snapshot', async () => {
-    stated = {};
-    const [info, warn] = [spy(), spy()];
-    b.logger = { ...SILENT_LOGGER, info, warn };
-    await b.start();
-    await cluster.clock.advance(10_000);
-    expect(JSON.stringify(warn.args)).to.include(oldReleaseMessage('the joining node'));
-    expect(info.args.map(([message]) => message)).not.to.include('the snapshot is complete');
   });
 
   it('ends if it is a replica within a program', async () => {
@@ -103,9 +98,8 @@ describe('a node of a release before 1.2.0', () => {
   });
 
   for (const [title, listed, own, isRefused] of [
-    ['is not followed if it lists itself with a lower level', { writeLevel: 13 }, {}, true],
-    ['is not followed if it lists itself without a level', {}, {}, true],
-    ['is not mistaken for release 1.2', { writeLevel: 14 }, {}, false],
+    ['is not followed if its hello states a lower level', { writeLevel: 13 }, { writeLevel: 13 }, true],
+    ['is not followed if only its member list states a level, as in 1.2', { writeLevel: 14 }, {}, true],
     ['is not mistaken for an upgraded node with an old entry', { writeLevel: 13 }, { writeLevel: 14 }, false],
   ] as const) {
     it(title, async () => {
@@ -130,7 +124,7 @@ describe('a node of a release before 1.2.0', () => {
   }
 });
 
-describe('a node of 1.2.0, which states no table format', () => {
+describe('a node before 2.0.0, which states no table format', () => {
   it('is told to upgrade when it needs a snapshot, asks at a slow pace, and joins once it is upgraded', async () => {
     const requests = { areOld: true, count: 0 };
     const cluster = new MemoryCluster(1, (node) => (request) => {
@@ -150,7 +144,9 @@ describe('a node of 1.2.0, which states no table format', () => {
     await b.start();
     await cluster.clock.advance(60_000);
     for (const { info, warn } of logs) {
-      const told = warn.args.filter((line) => JSON.stringify(line).includes('upgrade that node first'));
+      const told = warn.args.filter((line) =>
+        JSON.stringify(line).includes(oldReleaseMessage('the joining node')),
+      );
       expect(told).to.have.length(1);
       expect(info.calledWith('made a snapshot')).to.equal(false);
     }

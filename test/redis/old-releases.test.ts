@@ -1,15 +1,16 @@
-/** A gateway and a node refuse each other if one states a release before 1.2.0. */
+/** A gateway and a node refuse each other if one shows a release that is too old. */
 import { expect } from 'chai';
 import { oldReleaseMessage } from '../../lib/protocol/old-release.ts';
 import { stopsStart } from '../../lib/redis/server/gateway-server.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
-import { type CannedAnswer, problem } from './faulty-link.ts';
+import { problem } from './faulty-link.ts';
 import { GatewayRig, WRITES } from './gateway-rig.ts';
 import { documentOf } from './primary/commands/redis-request.ts';
 
 const OLD_NODE = oldReleaseMessage('a node of this cluster');
+const UNKNOWN_LEVEL = problem(400, 'bad-request');
 
-describe('a release before 1.2.0', () => {
+describe('an old release', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
 
@@ -19,19 +20,13 @@ describe('a release before 1.2.0', () => {
   });
   after(() => cluster.dispose());
 
-  const facts = (lowestWriteLevel?: number): CannedAnswer => ({
-    status: 200,
-    body: JSON.stringify({ position: '1.c04d-1', timeMs: Date.now(), lowestWriteLevel }),
-  });
-
   for (const [name, answer] of Object.entries({
-    'states the level of 1.1.0': facts(13),
-    'states no level': facts(),
+    'does not know the read level `any`': UNKNOWN_LEVEL,
     'does not know the question': problem(400, 'unknown-parameter'),
   })) {
     it(`stops a gateway's start if a node ${name}`, async () => {
       await using rig = await GatewayRig.start(node);
-      rig.link.answers = (request) => (request.includes('facts=true') ? answer : undefined);
+      rig.link.answers = (request) => (request.includes('facts=true&read=any') ? answer : undefined);
       const error = await rig.local.gateway.tryCluster().catch((thrown: unknown) => thrown);
       expect(error).to.include({ message: OLD_NODE }).and.satisfy(stopsStart);
     });
@@ -39,11 +34,12 @@ describe('a release before 1.2.0', () => {
 
   it("fails a running gateway's commands, until the nodes are upgraded", async () => {
     await using rig = await GatewayRig.start(node);
-    let level = 13;
-    rig.link.answers = (request) => (request.includes('facts=true') ? facts(level) : undefined);
+    let isOld = true;
+    rig.link.answers = (request) =>
+      isOld && request.includes('facts=true&read=any') ? UNKNOWN_LEVEL : undefined;
     expect(await rig.wire.call('append', 'k', 'x')).to.equal(`-ERR outdated-member: ${OLD_NODE}`);
     expect(rig.countRequests(WRITES)).to.equal(0);
-    level = 14;
+    isOld = false;
     rig.clock.advanceSync(10_000);
     await eventually(async () => (await rig.wire.call('append', 'k', 'x')) === ':1');
   });

@@ -137,7 +137,7 @@ async function membersOf(
     return undefined;
   }
   try {
-    const whole = await readCollection(node, key, value, { min });
+    const whole = await readCollection(node, key, { min });
     if (whole.hasChanged) {
       terminal.warn('The key has changed meanwhile, so members may be missing or repeated.');
     }

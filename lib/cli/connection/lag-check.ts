@@ -108,9 +108,7 @@ export function reportLag({ terminal }: CommandContext, status: StatusDocument, 
   if (reason === undefined) return;
   const message = `${status.name} may be behind: ${reason}; see \`shiplog status\`, or ask another node`;
   if (flags.failIfBehind === true) throw new ShiplogError('not-in-step', message);
-  // A node of an old release has no read levels, and answers from the data that it has.
-  const level =
-    status.readDefault === undefined ? 'any' : (readLevelOf(flags) ?? status.readBound ?? status.readDefault);
+  const level = readLevelOf(flags) ?? status.readBound ?? status.readDefault;
   if (status.role !== 'replica' || level === 'any') terminal.warn(message);
 }
 

@@ -2,6 +2,7 @@
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
+import { OLDEST_PEER_VERSION } from '../../protocol/old-release.ts';
 import { checkNoKeyIsLost } from '../../tools/installer/archive-key-copies.ts';
 import type { CommandContext } from '../command-context.ts';
 import { allowedNetworksOf, allowsSameNetworks } from '../../tools/installer/allowed-networks.ts';
@@ -22,7 +23,6 @@ import {
   urlOfMachine,
 } from '../../tools/installer/machine.ts';
 import { warnOfArchiveKey } from './archive-key-actions.ts';
-import { suggestGoingBack } from './going-back.ts';
 import { adminCommand, initCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
 import {
@@ -284,6 +284,25 @@ export async function replacePackage(
   terminal.note(
     `\nOnce all nodes, gateways and embedded replicas run the new release, finish the upgrade.\n  ${finish}`,
   );
+}
+
+function suggestGoingBack(
+  context: CommandContext,
+  directory: string,
+  cluster: ClusterDescription,
+  version: string,
+): void {
+  const { terminal } = context;
+  if (isOlder(version, OLDEST_PEER_VERSION)) {
+    return terminal.note(
+      `Shiplog ${version} can't run beside this release, and can't open its table. So it needs a new cluster, ` +
+        'as "Go back" in docs/operate/upgrade.md describes.',
+    );
+  }
+  terminal.note(`Shiplog ${version} is an earlier release, so these are the steps for going back.`);
+  terminal.note('First copy client/ to each gateway, and run install-gateway.sh --use-package there.');
+  terminal.note('Then install one machine after the other.');
+  suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed(), ['--use-package']);
 }
 
 function parseNodes(texts: readonly string[], existing: readonly Machine[]): readonly Machine[] {

@@ -9,7 +9,6 @@ import { expectsFailover, remarksOnFailover } from './failover-remarks.ts';
 import { ClusterChecks } from './cluster-checks.ts';
 import { type NodeAnswer, lacksAccess, waitsForCluster } from './status-survey.ts';
 import { readableDuration } from '../../base/readable-units.ts';
-import { remarksOnUpgrade } from './upgrade-state.ts';
 
 /** `--json` has the others. */
 const DAMAGED_KEYS_SHOWN = 10;
@@ -67,7 +66,6 @@ export function remarksOn(answers: readonly NodeAnswer[], isWhole: boolean): rea
     ...remarksOnReadReplicas(answers),
     ...remarksOnOutsiders(answers),
     ...remarksOnVersions(answers),
-    ...remarksOnUpgrade(answers),
     ...remarksOnFailover(answers),
     ...remarksOnArchive(answers),
     ...remarksOnPrimaries(answers, isWhole),

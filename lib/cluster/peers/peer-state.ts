@@ -46,7 +46,7 @@ export interface PeerState {
   readonly heard: AnnouncedPosition | null;
   /**
    * The time of the primary's last heartbeat, if the peer was in step when it last heard from the primary of
-   * its epoch, and has run since. Releases up to 1.2 do not report it.
+   * its epoch, and has run since.
    */
   readonly inStepAtMs?: number;
   readonly members: readonly Member[];
@@ -57,9 +57,7 @@ export interface PeerState {
    * helps to decide which of two clones stays the primary.
    */
   readonly copiedMs?: number;
-  /**
-   * Cluster time. It is absent if the peer does not know it, or its table's write level rules out deadlines.
-   */
+  /** Cluster time. It is absent if the peer does not know it. */
   readonly timeMs?: number;
   /** Absent if the peer has no arbiter. */
   readonly failover?: FailoverReport;

@@ -27,7 +27,7 @@ const WIRE_CONFIRMATION = v.object({
   durable: INTEGER,
   applied: INTEGER,
   ready: v.boolean(),
-  members: v.string(),
+  members: v.optional(v.string()),
   lists: v.optional(INTEGER),
   ask: v.optional(INTEGER),
   granted: v.optional(INTEGER),
@@ -80,7 +80,7 @@ function jsonOf(confirmation: Confirmation): string {
     durable: confirmation.durableLsn,
     applied: confirmation.appliedLsn,
     ready: confirmation.isReady,
-    // Release 1.2 ignores this field, but refuses a line without it.
+    // Release 2.0 ignores this field, but refuses a line without it.
     members: '',
     lists: confirmation.listCount,
     ask: confirmation.leaseRequest,

@@ -14,7 +14,7 @@ import { readBody } from '../../env/network/transport.ts';
 import { OWN_LEVEL_HEADERS, isOutdated, outdatedError } from '../membership/stated-level.ts';
 import type { Member } from '../membership/member-list.ts';
 import { LEASE_RENEWAL_MS } from '../read-leases/step-lease.ts';
-import type { ControlFrame, HeartbeatFrame, HelloFrame } from './stream-protocol.ts';
+import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
 import { SilenceTimer } from './silence-timer.ts';
 import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';
 import {
@@ -375,7 +375,7 @@ export class LogReceiver {
             `${upstreamUrl} belongs to cluster ${control.clusterId}, this node to ${clusterId}`,
           );
         }
-        refuseOutdatedUpstream(control);
+        if (isOutdated(control)) throw outdatedError(`the node ${control.nodeName}`);
         this.#refuseMembership(control.members);
         this.#isConnected = true;
         this.#duplicateSinceMs = undefined;
@@ -462,11 +462,4 @@ export class LogReceiver {
   #noteProgress(): void {
     if (this.hasCaughtUp) this.#caughtUpMs = this.#options.clock.monotonicMs();
   }
-}
-
-/** A node of 1.2 states its level only in the member list, where a replica's entry may be older than its program. */
-function refuseOutdatedUpstream(hello: HelloFrame): void {
-  const stated =
-    hello.writeLevel === undefined ? hello.members.find(({ nodeId }) => nodeId === hello.nodeId) : hello;
-  if (stated !== undefined && isOutdated(stated)) throw outdatedError(`the node ${hello.nodeName}`);
 }

@@ -53,9 +53,8 @@ export interface HelloFrame {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly members: readonly Member[];
+  /** Releases before 2.0.0 lack it, and a follower refuses them. */
   readonly writeLevel?: number;
-  /** A follower of 1.2 sends the short lines of `confirmation.ts` only if this is true. */
-  readonly takesShortLines?: boolean;
 }
 
 /** Reports the primary's position. A replica relays the primary's last heartbeat to its own followers. */
@@ -168,7 +167,6 @@ const PAYLOADS: { readonly [Kind in ControlKind]: v.GenericSchema<unknown, Paylo
     nodeName: v.string(),
     members: MEMBERS,
     writeLevel: v.exactOptional(INTEGER),
-    takesShortLines: v.exactOptional(v.boolean()),
   }),
   heartbeat: v.object({
     lsn: INTEGER,

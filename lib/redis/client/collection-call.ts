@@ -7,7 +7,7 @@ import {
   type Member,
   PAGE_MEMBERS_MAX,
 } from '../protocol/collection-document.ts';
-import { groupLinesIn, typeMarkOf } from '../../protocol/collection-mark.ts';
+import { typeMarkOf } from '../../protocol/collection-mark.ts';
 import type { ReadOptions } from '../../client/call-types.ts';
 import { unexpected } from '../../client/errors.ts';
 import { type Call, document, queryOf } from '../../client/calls/calls.ts';
@@ -41,25 +41,17 @@ export function collectionCall(
 
 /**
  * Reads all members. Those of a sorted set come by their scores.
- * @param stored is the value of the key, which tells whether to ask for consumer groups.
  * @throws ShiplogError `not-found` if the collection is gone before its last page; the errors of `readPage`.
  */
 export async function readWholeCollection(
   readPage: (request: CollectionRequest) => Promise<CollectionPage | undefined>,
-  stored: string | Uint8Array,
 ): Promise<WholeCollection> {
-  const hasGroups = typeof stored === 'string' && groupLinesIn(stored) !== undefined;
   const pages: CollectionPage[] = [];
   const readFrom = async (start: string | undefined): Promise<Member[]> => {
     const earlierCount = pages.length;
     let cursor = start;
     do {
-      const page = await readPage({
-        order: 'stored',
-        limit: PAGE_MEMBERS_MAX,
-        cursor,
-        ...(hasGroups && { groups: true }),
-      });
+      const page = await readPage({ order: 'stored', limit: PAGE_MEMBERS_MAX, cursor });
       if (page === undefined || page.type !== (pages[0] ?? page).type) {
         throw new CodedError('not-found', 'the collection was deleted while it was read');
       }

@@ -14,7 +14,6 @@ const PAGE_TIMEOUT_MS = 15_000;
 export function readCollection(
   node: NodeConnection,
   key: string,
-  stored: string | Uint8Array,
   { min }: ReadOptions,
 ): Promise<WholeCollection> {
   const channel = transportChannel(node.transport, node.clock);
@@ -23,5 +22,5 @@ export function readCollection(
     const exchange = new Exchange(channel, node.url, { totalMs: PAGE_TIMEOUT_MS });
     await exchange.send(call);
     return resultOf(call, exchange);
-  }, stored);
+  });
 }

@@ -8,16 +8,15 @@ import type { Call } from '../../client/calls/calls.ts';
 import { EMPTY_READ } from '../../client/routing/cluster-facts.ts';
 import { REDIS_PROBE } from './redis-call.ts';
 
-/** A URL is `unreachable` if no node answers there, and `outdated` if its cluster has a release before 1.2.0. */
+/** A URL is `unreachable` if no node answers there, and `outdated` if its node has a release before 2.0.0. */
 export type NodeState = 'supported' | 'outdated' | 'unreachable';
 export type RouteState = 'open' | 'closed' | Exclude<NodeState, 'supported'>;
 
 /** Sends a call to the URL, without a retry. */
 type SendOnce = <Result>(call: Call<Result>) => Promise<Result>;
 
-/** The level that release 1.2.0 states. */
-const SUPPORTED_LEVEL_MIN = 14;
-const LEVEL_READ = EMPTY_READ as Call<{ readonly position?: string; readonly lowestWriteLevel?: number }>;
+/** Releases before 2.0.0 refuse the read level `any`. Their facts would not tell them apart. */
+const RELEASE_PROBE = { ...EMPTY_READ, target: `${EMPTY_READ.target}&read=any` };
 
 export async function probeRedisRoute(sendOnce: SendOnce): Promise<RouteState> {
   const answer = await sendOnce(REDIS_PROBE).catch((error: unknown) => error);
@@ -28,10 +27,10 @@ export async function probeRedisRoute(sendOnce: SendOnce): Promise<RouteState> {
 
 export async function probeNode(sendOnce: SendOnce): Promise<NodeState> {
   try {
-    const { position, lowestWriteLevel = 0 } = await sendOnce(LEVEL_READ);
-    if (position === undefined) return 'unreachable';
-    return lowestWriteLevel < SUPPORTED_LEVEL_MIN ? 'outdated' : 'supported';
+    const { position } = await sendOnce(RELEASE_PROBE);
+    return position === undefined ? 'unreachable' : 'supported';
   } catch (error) {
-    return isShiplogError(error, 'unknown-parameter') ? 'outdated' : 'unreachable';
+    const isRefused = isShiplogError(error, 'bad-request') || isShiplogError(error, 'unknown-parameter');
+    return isRefused ? 'outdated' : 'unreachable';
   }
 }

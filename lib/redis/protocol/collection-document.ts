@@ -27,8 +27,6 @@ export interface CollectionRequest {
   readonly cursor?: string | undefined;
   /** Selects the members that contain this text. The case of ASCII letters does not matter. */
   readonly match?: string | undefined;
-  /** A node of release 1.2.0 needs this to read a whole stream with consumer groups. */
-  readonly groups?: true;
 }
 
 export interface MemberPage {

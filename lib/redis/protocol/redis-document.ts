@@ -8,7 +8,10 @@ export const REDIS_ROUTE = '/redis';
 
 /** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
 export const EVALUATOR_VERSION = 4;
-/** The version of release 1.2.0. A node refuses a gateway that states a lower one. */
+/**
+ * The version of release 2.0.0. A node refuses a gateway that states a lower one. It can't refuse a gateway of 1.2.0,
+ * whose requests are the same as those of 2.0.0.
+ */
 export const EVALUATOR_VERSION_MIN = 4;
 
 /** The size limit of a request. A gateway evaluates larger transactions itself. */

@@ -199,7 +199,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       await setUp('2.0.0');
       const { stdout, stderr } = await upgradeTo('1.2.0');
       expect(stdout).to.equal('');
-      expect(stderr).to.include('move its data aside').and.include('shiplog forget');
+      expect(stderr).to.include('needs a new cluster').and.include('Go back');
     });
 
     it('prints an upgrade if the package is older than the command, but newer than the cluster', async () => {

@@ -122,7 +122,7 @@ function fakeStatus(
   return {
     name,
     nodeId: name,
-    version: '1.2.0',
+    version: '2.0.0',
     role: 'primary',
     state: 'primary',
     url: 'http://127.0.0.1:1',

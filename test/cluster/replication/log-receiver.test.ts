@@ -31,6 +31,7 @@ describe('LogReceiver', () => {
         nodeId: ID,
         nodeName: 'upstream',
         members: [],
+        writeLevel: 14,
       }),
       encodeControl({ kind: 'salt', salt: SALT.toString('hex') }),
     ]);

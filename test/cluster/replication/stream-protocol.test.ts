@@ -106,7 +106,7 @@ describe('StreamDecoder', () => {
     }
   });
 
-  it('writes `early` and `synced` byte for byte as release 1.2 does', () => {
+  it('writes `early` and `synced` byte for byte as release 2.0 does', () => {
     expect(encodeControl({ kind: 'early', lsn: 1590 }).toString('latin1')).to.equal(
       'CTRL\x09\0\0\0\x0c\0\0\0i\xb3\xf98{"lsn":1590}',
     );

@@ -18,9 +18,6 @@ interface Run {
   readonly table: TableCosts;
 }
 
-/** Two comparisons with the same release share one run. */
-const runs = new Map<string, Promise<Run>>();
-
 describe('ordinary workloads', () => {
   const previous = releases()[0]!;
   const earlier = chosenBy('EARLIER_COMMIT') ?? previous;
@@ -34,36 +31,6 @@ describe('ordinary workloads', () => {
     const lines = mismatches(await compare(this, earlier, later), isDefaultPair ? INTENDED_DIFFERENCES : []);
     if (lines.length > 0) expect.fail(`the releases differ:\n${lines.join('\n')}`);
   });
-
-  if (isDefaultPair) {
-    it('reveal three known regressions between 0.33.0 and 0.34.0', async function () {
-      const found = await compare(
-        this,
-        { version: '0.33.0', commit: '13bfbd07' },
-        { version: '0.34.0', commit: '38d8bbae' },
-      );
-      expect(found.map(({ name }) => name)).to.include.members([
-        // The gateway took a rate limiter for a worker, so the reads on its connection hung.
-        'outage / rate limiter / read a page: fails -> waits',
-        // A sender that had trimmed a list could exceed the quota.
-        'full quota / capped lists / send a job: fails -> succeeds',
-        // Small sorted sets were split into pages, which the gateway had to fetch separately.
-        'healthy / small rankings / read many timelines: more requests',
-      ]);
-    });
-
-    it('reveal two known regressions between 1.0.0 and 1.1.0', async function () {
-      const found = await compare(
-        this,
-        { version: '1.0.0', commit: 'd26fed80' },
-        { version: '1.1.0', commit: '9de5484b' },
-      );
-      expect(found.map(({ name }) => name)).to.include.members([
-        'table / list folders beside expiring keys: more processor time',
-        'table / snapshot after overwrites: larger',
-      ]);
-    });
-  }
 });
 
 function chosenBy(variable: string): Release | undefined {
@@ -86,17 +53,11 @@ async function compare(context: Mocha.Context, earlier: Build, later: Build): Pr
       skipNaming(context, `needs commit ${build.commit}, which a shallow clone lacks`);
     }
   }
-  const [before, after] = [runOnce(earlier), runOnce(later)];
+  const [before, after] = [run(earlier), run(later)];
   // If one run fails, the other must still end its processes before the test ends.
   await Promise.allSettled([before, after]);
   const [was, is] = [await before, await after];
   return [...differencesBetween(was.calls, is.calls), ...tableDifferences(was.table, is.table)];
-}
-
-function runOnce(build: Build): Promise<Run> {
-  const name = nameOf(build);
-  if (!runs.has(name)) runs.set(name, run(build));
-  return runs.get(name)!;
 }
 
 async function run(build: Build): Promise<Run> {

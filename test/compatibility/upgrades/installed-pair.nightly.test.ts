@@ -89,10 +89,6 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
     await site.type('bin/shiplog init upgrade old.tar.gz');
     await installGateways(BACK);
-    const data = `/var/lib/shiplog/${replica.name}`;
-    await site.type(
-      `ssh root@${replica.address} 'systemctl stop shiplog@${replica.name} && mv -T ${data} ${data}.migrated'`,
-    );
     await installOnNodes([replica], BACK);
     await expectVersion(OLD.version);
   });

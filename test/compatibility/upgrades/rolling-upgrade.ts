@@ -15,7 +15,7 @@ type Step = 'replica' | 'primary' | 'gateways';
 export interface UpgradeTest<Each extends Application> {
   /** Each order is one test. */
   readonly orders: readonly (readonly Step[])[];
-  /** The primary starts on this directory of `test/fixtures`, so that the pair has an unfinished upgrade. */
+  /** The primary starts on this directory of `test/fixtures`, which an early release has written. */
   readonly fixture?: string;
   /** Begins the title of each test. */
   readonly promise: string;
@@ -49,7 +49,6 @@ export function describeUpgrade<Each extends Application>(test: UpgradeTest<Each
     for (const order of test.orders) {
       it(`${test.promise}, in the order ${order.join(', ')}`, async () => {
         const [replica, primary] = site.nodes;
-        expect((await waitingFormats()).length > 0).to.equal(test.fixture !== undefined);
         for (const step of order) {
           if (step === 'gateways') await site.installOnGateways(LAUNCHER);
           else await site.installOnNodes(LAUNCHER, [step === 'primary' ? primary! : replica!]);

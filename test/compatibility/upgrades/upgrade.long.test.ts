@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process';
-import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
@@ -103,48 +102,33 @@ describe(`a cluster of ${release.version} and this version`, function () {
     await expectTogether(old, [fresh, late], 'upgraded');
   });
 
-  it('takes a migrated node back to the old release with a copy from a node that still runs it', async () => {
-    const old = await cluster.start('staying', SMALL, previous);
-    const node = await cluster.start('returning', { follow: old.url, ...SMALL });
-    await expectTogether(old, [node], 'migrated');
-    await node.kill();
-    node.program = previous;
-    node.launch();
-    expect(await node.exited).to.equal(70);
-    // install.sh relies on these words.
-    expect(await runPrevious('verify', node.dataDirectory).catch(String)).to.include('run the newer Shiplog');
-    rmSync(node.dataDirectory, { recursive: true });
-    await runPrevious('forget', node.name, '--url', old.url);
-    await node.restart();
-    await expectTogether(old, [node], 'returned');
+  it('takes each node back to the old release on its own data', async () => {
+    const primary = await cluster.start('staying', SMALL);
+    const replica = await cluster.start('returning', { follow: primary.url, ...SMALL });
+    await expectTogether(primary, [replica], 'new');
+    for (const node of [replica, primary]) {
+      await node.stop();
+      node.program = previous;
+      await node.restart();
+      await cluster.inStep();
+      await expectTogether(primary, [replica], node.name);
+    }
   });
 
-  it('tells an old node that needs a snapshot of a migrated one to upgrade first, and leaves it its data', async () => {
+  it('gives an old node that has fallen behind a snapshot', async () => {
     const primary = await cluster.start('ahead', SHORT_LOG, previous);
     const replica = await cluster.start('behind', { follow: primary.url, ...SMALL }, previous);
     await expectTogether(primary, [replica], 'early');
     const lsn = await replica.visibleLsn();
     await replica.stop();
-    const table = await replica.databasePath();
     await primary.stop();
     primary.program = LAUNCHER;
     await primary.restart({ 'ack-default': 'local' });
     await primary.fill(2_500, { value: (index) => `${index}`.padEnd(200, 'v') });
     await eventually(async () => (await primary.status()).log.firstLsn > lsn + 1);
-
-    const loggedLength = primary.stderr.length;
-    replica.launch();
-    await eventually(() =>
-      [primary, replica].every(({ stderr }) => stderr.includes('upgrade that node first')),
-    );
-    expect(primary.stderr.slice(loggedLength)).not.to.include('made a snapshot');
-    await replica.stop();
-    expect(await replica.databasePath()).to.equal(table);
-    expect(readFileSync(table).includes('earlylarge')).to.equal(true);
-    replica.program = LAUNCHER;
     await replica.restart();
-    await eventually(async () => (await replica.request('GET', '/readyz')).status === 200);
-    await expectTogether(primary, [replica], 'upgraded');
+    await replica.caughtUpWith(primary);
+    await expectTogether(primary, [replica], 'copied');
   });
 
   it('gives the old command a backup, and the old release all keys through the archive or an export', async () => {
@@ -171,22 +155,6 @@ describe(`a cluster of ${release.version} and this version`, function () {
     const empty = await cluster.start('from-export', {}, previous);
     await runPrevious('import', path('export'), '--url', empty.url);
     expect(await keysOf(empty)).to.deep.equal(keys);
-  });
-
-  it('finishes an earlier upgrade on a replica that still waits for that', async () => {
-    const fixture = join(import.meta.dirname, '../../fixtures/v0.20/stopped');
-    cpSync(fixture, join(cluster.directory, 'unfinished'), { recursive: true });
-    const primary = await cluster.start('unfinished', {}, previous);
-    const replica = await cluster.start('waiting', { follow: primary.url }, previous);
-    await replica.caughtUpWith(primary);
-    await primary.stop();
-    primary.program = LAUNCHER;
-    await primary.restart();
-    await expectTogether(primary, [replica], 'unfinished');
-    const { code, stdout, stderr } = await shiplog(['upgrade', 'finish', '--json', '--url', primary.url]);
-    expect(code, stderr).to.equal(0);
-    expect(stdout).to.include('expiryBuckets');
-    await eventually(async () => (await replica.status()).formats!.waiting.length === 0);
   });
 
   it('upgrades a pair with an arbiter node by node, and can fail over at each step', async () => {

@@ -91,6 +91,7 @@ export class HostileUpstream {
       nodeId: EVIL_ID,
       nodeName: 'evil',
       members: this.primary.node.report.status().members,
+      writeLevel: 14,
       ...more,
     });
   }

@@ -90,13 +90,10 @@ describe('a page of members', () => {
     it(`adds up to the value that a ${type} has without pages`, async () => {
       const commands = numbers(150).map(commandOf);
       const key = store(commands);
-      const whole = await readWholeCollection(
-        async ({ cursor }) => ({
-          ...(await read(key, { cursor })),
-          position: '',
-        }),
-        '',
-      );
+      const whole = await readWholeCollection(async ({ cursor }) => ({
+        ...(await read(key, { cursor })),
+        position: '',
+      }));
       const linesOf = (value: string): string[] => value.split(/,?\n/);
       const expected = linesOf(table.get(store(commands, { isPaged: false })) as string);
       if (type === 'hash' || type === 'set') expect(linesOf(asOneValue(whole))).to.have.members(expected);

@@ -12,7 +12,7 @@ const RECHECK_MS = 10_000;
 /** How long commands wait for the first probe before the gateway runs them itself. */
 const WAIT_MS = 1_000;
 
-/** @throws ShiplogError `outdated-member` if a probe has found a node of a release before 1.2.0. */
+/** @throws ShiplogError `outdated-member` if a probe has found a node of a release before 2.0.0. */
 export function refuseOutdated(states: readonly (NodeState | RouteState)[]): void {
   if (states.includes('outdated')) {
     throw new ShiplogError('outdated-member', oldReleaseMessage('a node of this cluster'));

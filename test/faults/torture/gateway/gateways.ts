@@ -60,7 +60,6 @@ export async function startGateways(
     const tokenFile = name === 'tenant' ? tokenFiles.tenant : tokenFiles.admin;
     return ServerProcess.start({
       command: [...program, 'redis', ...common, '--token-file', tokenFile, ...flags],
-      // Release 1.2 would refuse `--no-password`.
       variables: { SHIPLOG_NO_PASSWORD: 'true' },
       onSpawn: (child) => adopt(name, child, workbench),
       isReady: (output) => output.includes('listens at'),
