@@ -4,7 +4,8 @@
  */
 import { fstatSync, writeFileSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
-import { resolve } from 'node:path';
+import { homedir } from 'node:os';
+import { isAbsolute, join, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { isatty } from 'node:tty';
 import { CommanderError } from 'commander';
@@ -19,7 +20,6 @@ import { ClientToken } from './connection/client-token.ts';
 import { resolveNamedNodes } from './connection/named-nodes.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason, exitCodeOf } from './exit-codes.ts';
-import { userDataDirectory } from './local-cluster/local-data.ts';
 import { takeNodeSignals } from '../daemon/process/node-signals.ts';
 import { createProgram } from './program.ts';
 import { takeStopSignals } from '../daemon/process/stop-signals.ts';
@@ -76,9 +76,7 @@ async function run(): Promise<void> {
           self: [process.execPath, ...process.execArgv, import.meta.filename],
           // A git checkout keeps cluster data in its own `data` directory. An installed package uses the
           // user's data directory, because an upgrade deletes the package's directory.
-          defaultDataDirectory: IS_CHECKOUT
-            ? resolve(PROJECT_DIRECTORY, 'data')
-            : userDataDirectory(process.env),
+          defaultDataDirectory: IS_CHECKOUT ? resolve(PROJECT_DIRECTORY, 'data') : userDataDirectory(),
           workingDirectory: process.cwd(),
         },
         programDirectory: PROJECT_DIRECTORY,
@@ -214,4 +212,11 @@ function report(error: unknown): void {
     );
   }
   process.exitCode = exitCodeOf(error);
+}
+
+/** Returns Shiplog's directory in the user's `$XDG_DATA_HOME`, which defaults to `~/.local/share`. */
+function userDataDirectory(): string {
+  const configured = process.env['XDG_DATA_HOME'] ?? '';
+  // The XDG Base Directory Specification says to ignore a relative path.
+  return join(isAbsolute(configured) ? configured : join(homedir(), '.local/share'), 'shiplog');
 }

@@ -1,5 +1,6 @@
 /** The options that several commands share, and the parsers that Commander calls for their values. */
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { QUOTA_EXPECTED, parseQuota } from '../../config/token-terms.ts';
 import { messageOf } from '../../base/errors.ts';
 import { contentLines, wordsOf } from '../../base/typed-text.ts';
 import {
@@ -170,7 +171,25 @@ export const ACK_OPTION = [
     "replicas, or all (default: the node's ackDefault)",
   parseAck,
 ] as const;
+export const MIN_OPTION = [
+  '--min <position>',
+  'wait until the node has applied the write at this log position, such as 1.c04d-42; every ' +
+    'write prints its position',
+  parseMin,
+] as const;
 export const JSON_OPTION = ['--json', 'print the result as JSON'] as const;
+
+export function quotaOption(): Option {
+  return new Option(
+    '--quota <size>',
+    "reject the token's writes that add data once the keys under its prefixes reach this size, " +
+      'such as 10GiB (default: no quota)',
+  ).argParser((text) => {
+    const bytes = parseQuota(text);
+    if (bytes === undefined) throw new InvalidArgumentError(`Expected ${QUOTA_EXPECTED}.`);
+    return bytes;
+  });
+}
 
 /** Returns a Commander parser for an integer option. Both bounds are inclusive. */
 export function integerIn(from: number, through: number): (text: string) => number {

@@ -8,7 +8,7 @@ import { ExportDownload } from '../../client/admin/export-download.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
 import type { CommandContext } from '../command-context.ts';
-import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
+import { MIN_OPTION, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { directoryParser } from '../arguments/directory-argument.ts';
 import {
   REDIS_CA_OPTION,
@@ -51,12 +51,7 @@ export function addExportCommand(program: Command, context: CommandContext, resu
       'remove only this beginning of --prefix from the keys that go to Redis (default: all of --prefix)',
       parseText,
     )
-    .option(
-      '--min <position>',
-      'wait until the node has applied the write at this log position, such as 1.c04d-42; every ' +
-        'write prints its position',
-      parseMin,
-    )
+    .option(...MIN_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
     .addOption(readOption())
     .addOption(allowStaleOption())

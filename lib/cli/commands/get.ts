@@ -8,7 +8,7 @@ import { measureRoot } from '../../redis/protocol/collection-preview.ts';
 import { partsOf, readableText } from '../../redis/protocol/member-text.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
-import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
+import { MIN_OPTION, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import {
   FAIL_IF_BEHIND_OPTION,
   type LagFlags,
@@ -45,12 +45,7 @@ export function addGetCommand(program: Command, context: CommandContext): void {
         'command adds a newline.',
     )
     .argument('<key>', 'the key, not percent-encoded', parseText)
-    .option(
-      '--min <position>',
-      'wait until the node has applied the write at this log position, such as 1.c04d-42; every ' +
-        'write prints its position',
-      parseMin,
-    )
+    .option(...MIN_OPTION)
     .option(
       '--meta',
       "print the position of the key's last write and the key's expiry time, instead of the value",

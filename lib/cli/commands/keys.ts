@@ -6,7 +6,7 @@ import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { KeysOptions, KeysRange } from '../../client/call-types.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
-import { integerIn, parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
+import { MIN_OPTION, integerIn, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { warnOfUrlAsPrefix } from '../arguments/prefix-argument.ts';
 import {
   FAIL_IF_BEHIND_OPTION,
@@ -58,12 +58,7 @@ export function addKeysCommand(program: Command, context: CommandContext, result
       integerIn(1, Number.MAX_SAFE_INTEGER),
     )
     .option('--values', 'with --json: also print the values; a value that is not UTF-8 is in "base64"')
-    .option(
-      '--min <position>',
-      'wait until the node has applied the write at this log position, such as 1.c04d-42; every ' +
-        'write prints its position',
-      parseMin,
-    )
+    .option(...MIN_OPTION)
     .option('--count', "print only the number of keys; can't be combined with --delete")
     .option(
       '--delete',

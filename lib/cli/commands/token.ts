@@ -5,15 +5,13 @@ import { formatToken, newToken } from '../../config/token-file.ts';
 import {
   NAME_EXPECTED,
   PREFIX_EXPECTED,
-  QUOTA_EXPECTED,
   formatTerms,
   isPrefix,
   isTokenName,
   likelyMistakesIn,
   mayHaveQuota,
-  parseQuota,
 } from '../../config/token-terms.ts';
-import { parseText } from '../arguments/common-options.ts';
+import { parseText, quotaOption } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 
 interface TokenOptions {
@@ -41,12 +39,7 @@ export function addTokenCommand(program: Command, context: CommandContext): void
     )
     .option('--name <name>', "name of the token's user, which appears in the node's log", parseName)
     .option('--prefix <prefix>', 'limit the token to keys with this prefix; may be repeated', addPrefix)
-    .option(
-      '--quota <size>',
-      "reject the token's writes that add data once the keys under its prefixes reach this size, " +
-        'such as 10GiB (default: no quota)',
-      parseQuotaFlag,
-    )
+    .addOption(quotaOption())
     .addHelpText(
       'after',
       `
@@ -90,12 +83,6 @@ automatically when the file changes.`,
 function parseName(text: string): string {
   if (!isTokenName(text)) throw new InvalidArgumentError(`Expected ${NAME_EXPECTED}.`);
   return text;
-}
-
-function parseQuotaFlag(text: string): number {
-  const bytes = parseQuota(text);
-  if (bytes === undefined) throw new InvalidArgumentError(`Expected ${QUOTA_EXPECTED}.`);
-  return bytes;
 }
 
 function addPrefix(text: string, earlier: readonly string[] = []): readonly string[] {

@@ -3,9 +3,8 @@ import { normalize } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
 import { directoryParser } from '../arguments/directory-argument.ts';
 import { SCOPES, type Scope } from '../../protocol/access-token.ts';
-import { QUOTA_EXPECTED, parseQuota } from '../../config/token-terms.ts';
 import { CLUSTER_OPTION } from '../archive/archive-access.ts';
-import { integerIn, parseText } from '../arguments/common-options.ts';
+import { integerIn, parseText, quotaOption } from '../arguments/common-options.ts';
 import { evictOption } from '../arguments/evict-option.ts';
 import type { MomentArgument } from '../arguments/moment-argument.ts';
 import { isNetwork } from '../../tools/installer/allowed-networks.ts';
@@ -74,11 +73,7 @@ export function rightsOptions(): readonly Option[] {
     new Option('--prefix <prefix>', 'limit the token to keys with this prefix; may be repeated').argParser(
       addPrefix,
     ),
-    new Option(
-      '--quota <size>',
-      "reject the token's writes that add data once the keys under its prefixes reach this size, " +
-        'such as 10GiB (default: no quota)',
-    ).argParser(parseQuotaFlag),
+    quotaOption(),
   ];
 }
 
@@ -171,12 +166,6 @@ function addFile(path: string, earlier: readonly string[] = []): readonly string
 
 function addPrefix(text: string, earlier: readonly string[] = []): readonly string[] {
   return [...earlier, parseText(text)];
-}
-
-function parseQuotaFlag(text: string): number {
-  const bytes = parseQuota(text);
-  if (bytes === undefined) throw new InvalidArgumentError(`Expected ${QUOTA_EXPECTED}.`);
-  return bytes;
 }
 
 function addNetwork(text: string, earlier: readonly string[] = []): readonly string[] {

@@ -110,7 +110,7 @@ describe(`a cluster of ${release.version} and this version`, function () {
       await node.stop();
       node.program = previous;
       await node.restart();
-      await cluster.inStep();
+      await eventually(async () => (await replica.status()).inStep);
       await expectTogether(primary, [replica], node.name);
     }
   });
