@@ -15,6 +15,7 @@ import { type TestContext, createTestContext } from '../test-context.ts';
 const replica = (lagMs: number | null, connected = true): object => ({
   name: 'b',
   role: 'replica',
+  readDefault: 'any',
   upstream: { url: 'http://a:4455', connected, lagMs },
 });
 const nodeWith = (status: object) => ({ status: async () => status as StatusDocument });
@@ -28,7 +29,7 @@ describe('the check whether a node is behind', () => {
     'it was last up to date': replica(60_000),
     'it has not caught up with a primary': replica(null),
     'it is not connected to http://a:4455': replica(100, false),
-    'it follows no primary': { role: 'replica', upstream: null },
+    'it follows no primary': { role: 'replica', readDefault: 'any', upstream: null },
     'it has lost touch with a replica': { role: 'primary', doubt: 'alone' },
   })) {
     it(`warns: ${reason}`, async () => {

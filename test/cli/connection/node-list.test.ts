@@ -150,7 +150,7 @@ describe('a list of nodes', () => {
   });
 
   it('shows all members and their versions in status', async () => {
-    const member = await start(tableRoute({ name: 'new', status: { version: '1.3.0' } }));
+    const member = await start(tableRoute({ name: 'new', status: { version: '2.1.0' } }));
     const listed = await start(tableRoute({ name: 'old', members: () => [member.url] }));
     const program = new Command();
     addStatusCommand(program, {
@@ -158,8 +158,8 @@ describe('a list of nodes', () => {
       variables: { SHIPLOG_URL: `${(await dead()).url}\n${listed.url}` },
     });
     await program.parseAsync(['status'], { from: 'user' });
-    expect(context.said.stdout.match(/\S+$/gm)).to.deep.equal(['version', '-', '1.2.0', '1.3.0']);
-    expect(context.said.stderr).to.contain('different versions: old 1.2.0, new 1.3.0');
+    expect(context.said.stdout.match(/\S+$/gm)).to.deep.equal(['version', '-', '2.0.0', '2.1.0']);
+    expect(context.said.stderr).to.contain('different versions: old 2.0.0, new 2.1.0');
   });
 
   async function start(route: FakeRoute): Promise<FakeNode> {

@@ -128,6 +128,7 @@ describe(`a cluster of ${release.version} and this version`, function () {
     await eventually(async () => (await primary.status()).log.firstLsn > lsn + 1);
     await replica.restart();
     await replica.caughtUpWith(primary);
+    await eventually(async () => (await replica.request('GET', '/readyz')).status === 200);
     await expectTogether(primary, [replica], 'copied');
   });
 
