@@ -1,6 +1,6 @@
 /**
  * How a batch asks for a key reservation, and how a `412` response grants it. On the wire, a key reservation
- * is called a "turn". See lib/write/reservations/README.md.
+ * is called a "turn". See lib/write/locks/README.md.
  */
 import type { ValueDocument } from './value.ts';
 

@@ -1,6 +1,4 @@
 /** Assembles the services that clients use: reads, writes, write routing, watches, imports and undo. */
-import type { Environment } from '../env/environment.ts';
-import { KeyReservations } from '../write/reservations/key-reservations.ts';
 import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
 import { CurrentReads, type CurrentReadsHost } from './freshness/current-reads.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
@@ -22,8 +20,7 @@ export type DataHost = PositionsHost &
   FillReadsHost &
   CurrentReadsHost &
   WatchHost &
-  PastHost &
-  Pick<Environment, 'random'>;
+  PastHost;
 
 export interface DataServices {
   readonly reads: ReadService;
@@ -35,7 +32,6 @@ export interface DataServices {
   readonly imports: Imports;
   readonly past: PastService;
   readonly admission: WriteAdmission;
-  readonly reservations: KeyReservations;
 }
 
 export function createDataServices(
@@ -47,8 +43,7 @@ export function createDataServices(
   const reads = new ReadService(host, awaited, new TableExports(exports));
   const routing = new WriteRouter(host, awaited);
   const admission = new WriteAdmission(host, routing);
-  const reservations = new KeyReservations(host);
-  const writes = new WriteService(host, reads, admission, reservations);
+  const writes = new WriteService(host, reads, admission);
   return {
     reads,
     fills: new FillReads(host, reads, routing),
@@ -59,6 +54,5 @@ export function createDataServices(
     imports: new Imports({ reads, writes, storedFormOf, engine: host.engine }, host.clock),
     past: new PastService(host, writes),
     admission,
-    reservations,
   };
 }

@@ -1,17 +1,20 @@
 /**
  * Executes conditional batches that ask for a key reservation. If a condition fails, the client gets the
- * current rows, and the keys stay reserved for its retry. See lib/write/reservations/README.md.
+ * current rows, and the keys stay reserved for its retry. See lib/write/locks/README.md.
  */
 import { MIB } from '../base/limits.ts';
+import type { Environment } from '../env/environment.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { formatDeadline } from '../protocol/row.ts';
 import { type ReservationRequest, type ReservationRow } from '../protocol/reservation-document.ts';
 import { valueDocumentOf } from '../protocol/value.ts';
-import type { KeyReservation, KeyReservations } from '../write/reservations/key-reservations.ts';
+import { KeptReservations } from '../write/locks/kept-reservations.ts';
 import type { ReadResult, Reads } from './read-api.ts';
 import type { Batch, BatchResult, BatchWrite, WriteCondition } from './write-api.ts';
+import type { WriteTarget } from './write-target.ts';
 
-export interface ReservationHost {
+export interface ReservationHost extends Pick<Environment, 'clock' | 'random'> {
+  readonly target: () => WriteTarget | undefined;
   /** Waits until reads may show the write at `lsn`, or that the key is missing. */
   readonly untilEverywhere: (lsn: number | undefined, key: string) => Promise<unknown> | undefined;
 }
@@ -29,12 +32,12 @@ const ROW_BYTES_MAX = MIB;
 export class ReservingBatches {
   readonly #host: ReservationHost;
   readonly #reads: Pick<Reads, 'read'>;
-  readonly #reservations: KeyReservations;
+  readonly #kept: KeptReservations;
 
-  constructor(host: ReservationHost, reads: Pick<Reads, 'read'>, reservations: KeyReservations) {
+  constructor(host: ReservationHost, reads: Pick<Reads, 'read'>) {
     this.#host = host;
     this.#reads = reads;
-    this.#reservations = reservations;
+    this.#kept = new KeptReservations(host);
   }
 
   async execute(
@@ -43,50 +46,37 @@ export class ReservingBatches {
     caller: Batch['caller'],
     execute: ExecuteBatch,
   ): Promise<BatchResult> {
-    const reservations = this.#reservations;
     if (isRenewal) {
-      reservations.renew(id!, lengthMs);
+      this.#kept.renew(id!, lengthMs);
       return execute(writes);
     }
+    const resumed = id === undefined ? undefined : this.#kept.resume(id);
     if (lengthMs === 0) {
-      const unused = id === undefined ? undefined : reservations.resume(id, []);
-      if (unused !== undefined) reservations.end(unused);
+      resumed?.end();
       return execute(writes);
     }
     const { keys, conditionalKeys } = keysOf(writes);
-    const resumed = id === undefined ? undefined : reservations.resume(id, keys);
-    let reservation: KeyReservation | undefined;
+    const retry = resumed?.extend(keys) === true ? execute(writes) : undefined;
+    // The retry is queued for commit, so the next client can't overtake it.
+    resumed?.end();
+    let result = retry && (await retry);
+    if (result?.outcome === 'written') return result;
+    let reservation = await this.#host.target()?.locks.reserve(keys);
     const endReservation = (): void => {
-      if (reservation !== undefined) reservations.end(reservation);
+      reservation?.end();
       reservation = undefined;
     };
     try {
-      let result = resumed && (await this.#executeResumed(resumed, writes, execute));
-      if (result?.outcome === 'written') return result;
-      reservation = await reservations.take(keys);
       result ??= await execute(writes, endReservation);
       if (result.outcome === 'written' || reservation === undefined) return result;
       const rows = await this.#rowsOf(new Set(conditionalKeys));
       if (caller?.isGone === true) return result;
-      const keptId = reservations.keep(reservation, lengthMs);
+      const keptId = this.#kept.keep(reservation, lengthMs);
       reservation = undefined;
       return { ...result, keyReservation: { id: keptId, ...(rows && { rows }) } };
     } finally {
       endReservation();
     }
-  }
-
-  /**
-   * Executes the batch for which keys were reserved, and releases the keys as soon as the batch is queued.
-   */
-  #executeResumed(
-    reservation: KeyReservation,
-    writes: readonly BatchWrite[],
-    execute: ExecuteBatch,
-  ): Promise<BatchResult> {
-    const executing = execute(writes);
-    this.#reservations.end(reservation);
-    return executing;
   }
 
   async #rowsOf(keys: ReadonlySet<string>): Promise<readonly ReservationRow[] | undefined> {

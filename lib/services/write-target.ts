@@ -9,7 +9,7 @@ import type { PageKeeper } from '../write/pages/page-keeper.ts';
 /** The parts of a node's open data through which a write passes. */
 export interface WriteTarget {
   readonly engine: Engine;
-  readonly locks: Pick<LockTable, 'execute' | 'addBarrier' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
+  readonly locks: LockTable;
   readonly groupCommit: Pick<GroupCommit, 'hasUnshownFill' | 'whenFlushed'>;
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;

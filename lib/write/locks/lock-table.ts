@@ -1,14 +1,14 @@
 /**
- * Holds a write back, before the group commit, while one of its keys is not free. A key may be:
+ * Orders the primary's writes by key. It holds a write back, before the group commit, while one of its keys is:
  * - leased: a remote cache may serve its value, until the cache confirms an invalidation or its lease ends;
  * - locked by a transaction that spans several requests;
  * - behind a barrier, whose owner is reading the key to compute its own write;
  * - awaited by an earlier write, so that the two keep their order.
  *
- * Writes of other keys pass. Key reservations are not kept here, because they are advisory: they order only
- * the writers that ask for one.
+ * Writes of other keys pass. A fifth kind of lock, the *reservation*, is advisory: it waits only for earlier
+ * reservations, and holds no write back. README.md has the invariants.
  */
-import { ShiplogError } from '../../base/errors.ts';
+import { ShiplogError, expectedError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { type CommitRequest, type KeyLocks, callbacksOf } from '../commit-request.ts';
@@ -51,6 +51,24 @@ export interface WriteBarrier {
   end(write?: CommitRequest): void;
 }
 
+export interface KeyReservation {
+  /** The time of the first renewal, which marks the reservation of a long transaction. */
+  renewedMs?: number;
+  /**
+   * Adds keys. If another client holds or awaits one of them, it ends the reservation and returns false,
+   * because waiting while holding keys could deadlock.
+   */
+  extend(keys: readonly string[]): boolean;
+  /** Passes the keys to the next waiting clients. Only the first call has an effect. */
+  end(): void;
+}
+
+interface QueuedReservation extends KeyReservation {
+  readonly keys: Set<string>;
+  /** Set only while the client waits. */
+  onFree?: (() => void) | undefined;
+}
+
 /** What a write waits for. A barrier counts as a lock. */
 type Obstacle = PendingInvalidation | 'lock';
 
@@ -71,6 +89,9 @@ interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
 }
 
 const PAST_WAITS_MAX = 256;
+const RESERVATIONS_MAX = 4_096;
+/** Stays below the 2 s after which a client considers a node unresponsive. */
+const RESERVATION_WAIT_MS_MAX = 1_500;
 
 export class LockTable {
   readonly #options: LockTableOptions;
@@ -78,6 +99,9 @@ export class LockTable {
   #heldBytes = 0;
   /** The last held write of each key. */
   readonly #heldKeys = new Map<string, HeldWrite>();
+  readonly #reservations = new Set<QueuedReservation>();
+  /** Each key's reservations, oldest first. One is granted while it is the first of all its keys. */
+  readonly #reservedKeys = new Map<string, QueuedReservation[]>();
   readonly #locks = new Set<KeyLocks>();
   #leases: KeyLeases | undefined;
   #timer: Timer | undefined;
@@ -144,6 +168,46 @@ export class LockTable {
       this.#reviewAll();
     };
     return { ready, end };
+  }
+
+  /**
+   * Waits until all the keys can be reserved together. Resolves with undefined after a timeout, or if there
+   * are too many reservations. The caller then proceeds without one.
+   * @throws ShiplogError `overloaded` if the wait times out behind a renewed reservation, whose long
+   * transaction would fail if the write went ahead.
+   */
+  async reserve(keys: readonly string[]): Promise<KeyReservation | undefined> {
+    if (this.#reservations.size >= RESERVATIONS_MAX) return undefined;
+    const reservation: QueuedReservation = {
+      keys: new Set(),
+      extend: (further) => {
+        const isTaken = further.some((key) => !reservation.keys.has(key) && this.isReserved(key));
+        if (isTaken) reservation.end();
+        else this.#enqueue(reservation, further);
+        return !isTaken;
+      },
+      end: () => this.#dequeue(reservation),
+    };
+    this.#enqueue(reservation, keys);
+    if (this.#isFirst(reservation)) return reservation;
+    return new Promise((resolve, reject) => {
+      const timer = this.#options.clock.setTimer(RESERVATION_WAIT_MS_MAX, () => {
+        const isBehindLongWork = keys.some((key) => this.#reservedKeys.get(key)![0]!.renewedMs !== undefined);
+        reservation.end();
+        if (!isBehindLongWork) return resolve(undefined);
+        reject(expectedError('overloaded', 'nothing was written: a long transaction has the key; try again'));
+      });
+      reservation.onFree = () => {
+        reservation.onFree = undefined;
+        timer.cancel();
+        resolve(reservation);
+      };
+    });
+  }
+
+  /** Returns true if a client holds or awaits a reservation of this key. */
+  isReserved(key: string): boolean {
+    return this.#reservedKeys.has(key);
   }
 
   setLeases(leases: KeyLeases): void {
@@ -250,5 +314,31 @@ export class LockTable {
       this.#timerDueMs = Infinity;
       this.review();
     });
+  }
+
+  #enqueue(reservation: QueuedReservation, keys: readonly string[]): void {
+    this.#reservations.add(reservation);
+    for (const key of keys) {
+      if (reservation.keys.has(key)) continue;
+      reservation.keys.add(key);
+      const queue = this.#reservedKeys.get(key);
+      if (queue === undefined) this.#reservedKeys.set(key, [reservation]);
+      else queue.push(reservation);
+    }
+  }
+
+  #dequeue(reservation: QueuedReservation): void {
+    if (!this.#reservations.delete(reservation)) return;
+    for (const key of reservation.keys) {
+      const queue = this.#reservedKeys.get(key)!;
+      queue.splice(queue.indexOf(reservation), 1);
+      const [next] = queue;
+      if (next === undefined) this.#reservedKeys.delete(key);
+      else if (next.onFree !== undefined && this.#isFirst(next)) next.onFree();
+    }
+  }
+
+  #isFirst(reservation: QueuedReservation): boolean {
+    return reservation.keys.values().every((key) => this.#reservedKeys.get(key)![0] === reservation);
   }
 }

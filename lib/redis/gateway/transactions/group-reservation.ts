@@ -1,7 +1,7 @@
 /**
  * Sends a transaction group's conditional writes. On a busy key, every retry could conflict, so after a
  * conflict the primary *reserves* the keys: other writers wait briefly while the group retries.
- * lib/write/reservations/README.md explains the protocol.
+ * lib/write/locks/README.md explains the protocol.
  */
 import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/gateway-client.ts';
 import { type CallOptions, PreconditionFailed, isShiplogError } from '../../../client/index.ts';

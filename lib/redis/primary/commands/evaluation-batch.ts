@@ -12,7 +12,6 @@ import { ScriptEnded } from '../../evaluator/run/script-thread.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import type { WriteBarrier } from '../../../write/locks/lock-table.ts';
-import type { KeyReservations } from '../../../write/reservations/key-reservations.ts';
 import type { RedisWrite } from './redis-write.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { RegisteredWaiter } from './wait-queue/registered-waiter.ts';
@@ -27,7 +26,6 @@ export interface EvaluationBatchDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'redisEvaluationSeconds'>;
-  readonly reservations: KeyReservations;
   readonly scripts: PrimaryScripts;
   readonly evaluator: BatchEvaluator;
   readonly commits: BatchCommits;
@@ -78,10 +76,10 @@ export class EvaluationBatch {
 
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
-    const { clock, reservations, commits } = this.#dependencies;
+    const { clock, commits } = this.#dependencies;
     // Reserve before adding the barrier. The opposite order could deadlock: the batch would wait for the
     // reservation's holder to commit, while its barrier blocks that commit.
-    const reservation = await reservations.take([...this.#reservedKeys]);
+    const reservation = await commits.target().locks.reserve([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
       const target = commits.target();
@@ -100,7 +98,7 @@ export class EvaluationBatch {
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#reservedKeys.has(key));
       for (const key of undeclared) this.#reservedKeys.add(key);
-      if (undeclared.some((key) => reservations.isTaken(key))) return false;
+      if (undeclared.some((key) => target.locks.isReserved(key))) return false;
       const changedKeys = await commits.commit(plan, target.engine, barrier);
       if (changedKeys === undefined) return true;
       for (const key of [...changedKeys, ...plan.writtenKeys]) this.#barrierKeys.add(key);
@@ -109,7 +107,7 @@ export class EvaluationBatch {
       this.#barrierKeys.add(error.key);
     } finally {
       barrier?.end();
-      if (reservation !== undefined) reservations.end(reservation);
+      reservation?.end();
     }
     return false;
   }

@@ -1,15 +1,13 @@
-/** Takes away the rules under which callers reserve keys: see lib/write/reservations/README.md. */
+/** Takes away the rules under which callers reserve keys: see lib/write/locks/README.md. */
 import type { Mutant } from './mutant.ts';
 import { CONTENDED_KEYS } from './plans.ts';
-
-const RESERVATIONS = 'write/reservations/key-reservations.ts';
 
 export const RESERVATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'reservation-never-expires',
     bug: 'needless-outage',
     story: 'the primary keeps a key for a gateway that has died',
-    edits: [{ file: RESERVATIONS, from: 'this.#kept.delete(id); this.end(reservation);', to: '' }],
+    edits: [{ file: 'write/locks/kept-reservations.ts', from: 'this.resume(id)?.end()', to: '{}' }],
     plan: CONTENDED_KEYS,
     caughtAt: 1,
   },
@@ -19,16 +17,16 @@ export const RESERVATION_MUTANTS: readonly Mutant[] = [
     story: 'a caller holds one key while it waits for the next',
     edits: [
       {
-        file: RESERVATIONS,
-        from: 'this.#count += 1;',
-        to: `this.#count += 1;
-          this.#enqueue(reservation, keys.slice(0, 1));
+        file: 'write/locks/lock-table.ts',
+        from: 'this.#enqueue(reservation, keys);',
+        to: `this.#enqueue(reservation, keys.slice(0, 1));
           if (!this.#isFirst(reservation)) {
             await new Promise((resolve) => {
-              reservation.begin = resolve;
-              reservation.timer = this.#environment.clock.setTimer(WAIT_MS_MAX, resolve);
+              reservation.onFree = resolve;
+              this.#options.clock.setTimer(RESERVATION_WAIT_MS_MAX, resolve);
             });
-          }`,
+          }
+          this.#enqueue(reservation, keys);`,
       },
     ],
     plan: CONTENDED_KEYS,
