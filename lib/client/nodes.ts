@@ -57,7 +57,7 @@ export interface NodesOptions {
   readonly read?: ReadLevel | undefined;
   /**
    * Which healthy nodes get the reads: the `first` in the order of the URLs, the `nearest` by round trip time, or
-   * `all` in turn. Default: `first`.
+   * `all` by round robin. Default: `first`.
    */
   readonly readFrom?: ReadFrom | undefined;
   /** Means `read: 'any'`, unless `read` is given. */

@@ -6,7 +6,7 @@ import { randomId } from '../../env/random.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { FollowProgress } from '../../redis/import/follow/follow-session.ts';
 import { FollowTarget } from '../../redis/import/follow/follow-target.ts';
-import { Follower } from '../../redis/import/follow/follower.ts';
+import { LiveImport } from '../../redis/import/follow/live-import.ts';
 import { Outages } from '../../redis/import/follow/outages.ts';
 import { Selection } from '../../redis/import/follow/selection.ts';
 import { PrimaryReplaced, SitePrimary } from '../../redis/import/follow/site-primary.ts';
@@ -44,7 +44,7 @@ class FollowCommand {
   readonly #stop = new AbortController();
   readonly #outages: Outages;
   readonly #target: FollowTarget;
-  readonly #follower: Follower;
+  readonly #liveImport: LiveImport;
   readonly #shownNotices = new Set<string>();
   #stoppedAtMs = 0;
 
@@ -65,7 +65,7 @@ class FollowCommand {
       selection,
       outages: this.#outages,
     });
-    this.#follower = new Follower({
+    this.#liveImport = new LiveImport({
       ...source,
       tls: address.usesTls ? { credentials: tls, host: address.host } : undefined,
       mapping,
@@ -91,7 +91,7 @@ class FollowCommand {
     const ended = new AbortController();
     void this.#showProgress(ended.signal);
     try {
-      this.#report(await this.#follower.run().finally(() => ended.abort()));
+      this.#report(await this.#liveImport.run().finally(() => ended.abort()));
     } catch (error) {
       this.#reportFailure(error as Error);
     }
@@ -113,7 +113,7 @@ class FollowCommand {
       if (ended.aborted) return;
       // Progress must not pile up behind a blocked terminal.
       if (this.#context.stderr.writableLength > 0) continue;
-      const text = `follow: ${describeProgress(this.#follower.progress)}`;
+      const text = `follow: ${describeProgress(this.#liveImport.progress)}`;
       if (this.#activity.isVisible) this.#activity.show(text);
       else this.#say('note', text);
     }

@@ -12,7 +12,7 @@ import type {
   Written,
 } from '../call-types.ts';
 import { type GatherTarget, Gatherer } from '../queues/gatherer.ts';
-import type { Turn } from '../queues/write-order.ts';
+import type { Ticket } from '../queues/write-order.ts';
 import type { Session } from '../session.ts';
 import type { Deadline } from '../time/deadline.ts';
 import { sendable } from './bytes.ts';
@@ -24,7 +24,7 @@ type Touch = Extract<BatchOperation, { readonly touch: string }>;
 
 interface LastTouch {
   readonly terms: string;
-  readonly turn: Turn | undefined;
+  readonly ticket: Ticket | undefined;
   readonly touching: Promise<Written | undefined>;
 }
 
@@ -117,10 +117,10 @@ export class KeyCalls {
     const { writeOrder } = this.#session.nodes;
     const terms = `${ttl} ${options.ack} ${options.timeout}`;
     const last = this.#lastTouches.get(key);
-    if (last?.terms === terms && last.turn === writeOrder?.latestOf(key)) return last.touching;
+    if (last?.terms === terms && last.ticket === writeOrder?.latestOf(key)) return last.touching;
     if (this.#lastTouches.size === 0) void Promise.resolve().then(() => this.#lastTouches.clear());
     const touching = this.#touches.add(key, touch, key.length, options);
-    this.#lastTouches.set(key, { terms, turn: writeOrder?.latestOf(key), touching });
+    this.#lastTouches.set(key, { terms, ticket: writeOrder?.latestOf(key), touching });
     return touching;
   }
 

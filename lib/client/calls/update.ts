@@ -1,6 +1,6 @@
 /**
- * Implements `Client.update` as a read and a conditional write. After a conflict, the primary gives the update its
- * turn and the current value. Without a turn, the update pauses and reads again.
+ * Implements `Client.update` as a read and a conditional write. After a conflict, the primary reserves the key
+ * and sends its current value. Without a reservation, the update pauses and reads again.
  */
 import { reservationLengthFor } from '../../protocol/reservation-document.ts';
 import type { CallOptions, ReadValue, SetOptions } from '../call-types.ts';
@@ -66,7 +66,7 @@ async function runUpdate<Value extends string | Uint8Array>(
       { ack },
     );
     try {
-      // The update takes its turn only now, because `change` may itself wait for a write of the key.
+      // The update joins the write order only now, because `change` may itself wait for a write of the key.
       const call = withReservation(write, { lengthMs, id: reservation?.id });
       await session.inOrder({ written: [key] }, deadline, () => session.send(call, deadline));
       return value;

@@ -1,4 +1,4 @@
-/** Acquires a lock. A caller first waits for its turn within this program, and then takes the lock's key. */
+/** Acquires a lock. A caller first waits behind this program's earlier callers, and then takes the lock's key. */
 import { CodedError, isShiplogError } from '../../base/coded-error.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { OutcomeUnknown, PreconditionFailed } from '../errors.ts';

@@ -10,7 +10,7 @@ import type { CallOptions, ReadCallOptions } from '../call-types.ts';
 import { httpStatusOf } from '../errors.ts';
 import { Deadline, waitForWrite } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
-import type { Turn, WriteOrder } from './write-order.ts';
+import type { Ticket, WriteOrder } from './write-order.ts';
 
 export interface GatherOptions extends ReadCallOptions {
   readonly ack?: AckLevel | undefined;
@@ -47,9 +47,9 @@ interface GatheredCall<Item, Result> {
 interface Group<Item, Result> {
   /** The result of `groupNameOf`. */
   readonly name: string;
-  /** Tells the groups of one name apart, by the turn for which they wait. */
+  /** Tells the groups of one name apart, by the ticket for which they wait. */
   readonly id: string;
-  readonly turn: Turn | undefined;
+  readonly ticket: Ticket | undefined;
   readonly signals: CallSignals<Item, Result> | undefined;
   readonly timeoutMs: number;
   readonly levels: Levels;
@@ -74,8 +74,8 @@ const LEFT_SHARE_MIN = 0.9;
 
 export class Gatherer<Item, Result> {
   readonly #target: GatherTarget<Item, Result>;
-  /** The groups that still accept calls, by their ids and by their turns. */
-  readonly #groups = new Map<string | Turn, Group<Item, Result>>();
+  /** The groups that still accept calls, by their ids and by their tickets. */
+  readonly #groups = new Map<string | Ticket, Group<Item, Result>>();
 
   constructor(target: GatherTarget<Item, Result>) {
     this.#target = target;
@@ -98,7 +98,7 @@ export class Gatherer<Item, Result> {
     signal?.throwIfAborted();
     const group = this.#groupFor(key, length, options);
     group.length += length;
-    this.#target.order?.add(key, group.turn!);
+    this.#target.order?.add(key, group.ticket!);
     return new Promise((resolve, reject) => {
       const call = { key, item, signal, convert, resolve, reject };
       group.calls.push(call);
@@ -121,7 +121,7 @@ export class Gatherer<Item, Result> {
 
   #open(
     names: Pick<Group<Item, Result>, 'name' | 'id'>,
-    earlier: Turn | undefined,
+    earlier: Ticket | undefined,
     options: GatherOptions,
   ): Group<Item, Result> {
     const target = this.#target;
@@ -130,13 +130,13 @@ export class Gatherer<Item, Result> {
       id: names.id,
       timeoutMs: target.timeoutMsOf(options),
       levels: { ack: options.ack, read: options.read },
-      turn: target.order?.begin(earlier === undefined ? [] : [earlier]),
+      ticket: target.order?.begin(earlier === undefined ? [] : [earlier]),
       signals: options.signal == null ? undefined : new CallSignals(target),
       calls: [],
       length: 0,
     };
     this.#groups.set(group.id, group);
-    if (group.turn !== undefined) this.#groups.set(group.turn, group);
+    if (group.ticket !== undefined) this.#groups.set(group.ticket, group);
     const flush = (): void => this.#flush(group);
     if (earlier !== undefined) {
       group.deadline = new Deadline(group.timeoutMs, group.signals?.allAborted);
@@ -161,13 +161,13 @@ export class Gatherer<Item, Result> {
   #close(group: Group<Item, Result>): void {
     group.isClosed = true;
     if (this.#groups.get(group.id) === group) this.#groups.delete(group.id);
-    if (group.turn !== undefined) this.#groups.delete(group.turn);
+    if (group.ticket !== undefined) this.#groups.delete(group.ticket);
   }
 
-  #finish({ deadline, signals, turn }: Group<Item, Result>): void {
+  #finish({ deadline, signals, ticket }: Group<Item, Result>): void {
     deadline?.cancel();
     signals?.detach();
-    this.#target.order?.end(turn!);
+    this.#target.order?.end(ticket!);
   }
 
   /** Sends the calls whose signals have not aborted, and settles their promises. This method never fails. */
@@ -180,7 +180,7 @@ export class Gatherer<Item, Result> {
       const request = this.#target.send(items, levels, deadline!);
       if (signals !== undefined) for (const call of calls) call.request = request;
       const results = await request;
-      // End the turn before the callers go on, so that their next writes are not held.
+      // End the ticket before the callers go on, so that their next writes are not held.
       if (gathered === group.calls) this.#finish(group);
       calls.forEach(({ convert, resolve }, index) => resolve(convert(results[index]!) as never));
     } catch (error) {
@@ -191,7 +191,7 @@ export class Gatherer<Item, Result> {
       // Send each half of the calls separately, so that in the end only the calls at fault fail.
       const half = calls.length >> 1;
       const first = this.#send(calls.slice(0, half), group);
-      if (group.turn !== undefined && !commute(calls)) await first;
+      if (group.ticket !== undefined && !commute(calls)) await first;
       await Promise.all([first, this.#send(calls.slice(half), group)]);
     }
   }

@@ -6,7 +6,7 @@ import { Semaphore } from './semaphore.ts';
 export type LeaveQueue = () => void;
 
 /**
- * Lets the callers in one program work on a key in turn. At the node, all but one of their conditional writes
+ * Lets the callers in one program work on a key one at a time. At the node, all but one of their conditional writes
  * would fail in every round.
  */
 export class KeyQueue {

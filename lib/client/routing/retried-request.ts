@@ -198,8 +198,8 @@ export class RetriedRequest<Result> {
     const preferred = selector.urlFor(this.#isWrite, this.#request.headers?.['shiplog-min-position']);
     if (this.#running.size === 0 && !this.#skippedUrls.has(preferred)) return preferred;
     const start = Math.max(0, selector.urls.indexOf(preferred));
-    const inTurn = [preferred, ...selector.urls.slice(start), ...selector.urls.slice(0, start)];
-    const usable = inTurn.filter((url) => !this.#skippedUrls.has(url));
+    const rotated = [preferred, ...selector.urls.slice(start), ...selector.urls.slice(0, start)];
+    const usable = rotated.filter((url) => !this.#skippedUrls.has(url));
     const recentMs = channel.timers.monotonicMs() - this.#silenceMs;
     return usable.find((url) => !this.#isAwaiting(url, recentMs)) ?? usable[0]!;
   }

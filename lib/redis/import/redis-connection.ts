@@ -209,7 +209,7 @@ export class RedisConnection implements Disposable {
     return new RedisError(exitReasonOf(message), `${server} refused ${name}: ${message}`);
   }
 
-  /** Keeps the server from closing this connection as idle. It sends no PING, because a follower counts those. */
+  /** Keeps the server from closing this connection as idle. It sends no PING, because a live import counts those. */
   keepAlive(clock: Clock): void {
     clock.setTimer(KEEP_ALIVE_MS, () => {
       if (this.#socket.destroyed) return;

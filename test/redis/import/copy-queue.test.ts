@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
 import { CopyQueue } from '../../../lib/redis/import/follow/copy-queue.ts';
 
-describe('the queue of a follower', () => {
+describe('the queue of a live import', () => {
   it('counts a key as uncopied until it is confirmed, and takes it again if it changes meanwhile', () => {
     const queue = new CopyQueue();
     queue.add('a', 1);

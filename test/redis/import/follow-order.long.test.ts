@@ -1,4 +1,4 @@
-/** A follower must never store an older value after a newer one. These tests hold uploads back to tempt it. */
+/** A live import must never store an older value after a newer one. These tests hold uploads back to tempt it. */
 import { expect } from 'chai';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { FollowSession } from '../../../lib/redis/import/follow/follow-session.ts';

@@ -36,7 +36,7 @@ interface Stream {
 }
 
 const RETRY_MS = 250;
-/** A script's commit may have a million changes. Other clients, and the subscribers' sockets, need turns meanwhile. */
+/** A script's commit may have a million changes. Other clients, and the subscribers' sockets, have to run meanwhile. */
 const CHANGES_PER_TURN = 1_024;
 
 export class MessageWatch {

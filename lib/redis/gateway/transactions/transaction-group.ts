@@ -24,7 +24,7 @@ const ONLY_READS: Contention = {
 };
 
 /** The transactions that are queued for a running group's keys. */
-export interface Followers {
+export interface QueuedBehind {
   /** Adds those that wait only for the group to its retry, and returns them. */
   readonly admit: () => readonly PendingTransaction[];
   readonly noteProgress: () => void;
@@ -33,16 +33,16 @@ export interface Followers {
 export class TransactionGroup {
   readonly #transactions: readonly PendingTransaction[];
   readonly #dependencies: GroupDependencies;
-  readonly #followers: Followers;
+  readonly #queued: QueuedBehind;
   readonly #stopping = new AbortController();
   readonly #options: CallOptions;
 
   constructor(
     transactions: readonly PendingTransaction[],
     dependencies: GroupDependencies,
-    followers: Followers,
+    queued: QueuedBehind,
   ) {
-    this.#followers = followers;
+    this.#queued = queued;
     this.#transactions = transactions;
     this.#dependencies = dependencies;
     const deadlineMs = (): number => Math.max(...transactions.map(({ caller }) => caller.deadlineMs));
@@ -81,9 +81,9 @@ export class TransactionGroup {
     const outcome = await this.#runAsPlanned(transactions, {
       attemptsMax: attemptsMaxOf(transactions),
       mayReserve: true,
-      // By joining a part of the group, followers would overtake the rest.
-      admitFollowers: given === this.#transactions ? () => this.#admitFollowers(transactions) : undefined,
-      noteProgress: this.#followers.noteProgress,
+      // By joining a part of the group, queued transactions would overtake the rest.
+      admitQueued: given === this.#transactions ? () => this.#admitQueued(transactions) : undefined,
+      noteProgress: this.#queued.noteProgress,
     });
     if (outcome === 'done') return;
     if (outcome.kind === 'split' && transactions.length > 1) {
@@ -97,8 +97,8 @@ export class TransactionGroup {
     }
   }
 
-  #admitFollowers(transactions: PendingTransaction[]): void {
-    if (!this.#stopping.signal.aborted) transactions.push(...this.#followers.admit());
+  #admitQueued(transactions: PendingTransaction[]): void {
+    if (!this.#stopping.signal.aborted) transactions.push(...this.#queued.admit());
   }
 
   async #runAsPlanned(
@@ -110,7 +110,7 @@ export class TransactionGroup {
     const outcome = await this.#run(kind, transactions, contention);
     if (outcome !== 'declined') return outcome;
     // Nobody joins a declined blind write.
-    const next = kind === 'blind' ? { ...contention, admitFollowers: undefined } : contention;
+    const next = kind === 'blind' ? { ...contention, admitQueued: undefined } : contention;
     return this.#runAsPlanned(transactions, next, kind);
   }
 
@@ -151,7 +151,7 @@ export class TransactionGroup {
       Object.assign(options, { [RECORDER]: recorder }),
       {
         ...contention,
-        admitFollowers: undefined,
+        admitQueued: undefined,
       },
     ).run();
   }

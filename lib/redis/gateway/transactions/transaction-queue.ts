@@ -25,7 +25,7 @@ import { SEED_COUNT } from '../../evaluator/view/view.ts';
 const SHARED_BATCH_BYTES = MIB / 4;
 /** Limits how many unrelated transactions share a batch, because a conflict on one makes all of them retry. */
 const UNRELATED_MAX = 32;
-/** A group reports progress after each request, but finding its followers takes a lookup for each of its keys. */
+/** A group reports progress after each request, but finding who waits behind it takes a lookup for each key. */
 const PROGRESS_INTERVAL_MS = 100;
 
 export class TransactionQueue {
@@ -176,13 +176,13 @@ export class TransactionQueue {
 
   #groupOf(transactions: PendingTransaction[]): TransactionGroup {
     const admit = (): PendingTransaction[] => {
-      const followers = this.#keyQueues.extendGroup(transactions);
-      for (const pending of followers) {
+      const added = this.#keyQueues.extendGroup(transactions);
+      for (const pending of added) {
         this.#candidates.delete(pending);
         this.#running.set(pending, group);
       }
-      transactions.push(...followers);
-      return followers;
+      transactions.push(...added);
+      return added;
     };
     const { clock } = this.#dependencies;
     let notedMs = -Infinity;

@@ -1,4 +1,4 @@
-/** The cluster, as a follower uses it. Each call outlasts a failover. */
+/** Makes a live import's requests to the cluster: uploads, reads and listings. Each is retried through a failover. */
 import { ERROR_KINDS, isErrorCode, isShiplogError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { ImportUpload } from '../../../client/admin/import-upload.ts';
@@ -159,7 +159,7 @@ export class FollowTarget {
     return count;
   }
 
-  /** Yields each key's row in turn. */
+  /** Yields the keys' rows in order. */
   async *rows(keys: readonly string[]): AsyncGenerator<ReadValue<Uint8Array> | undefined, void> {
     for (let start = 0, count = keys.length; start < keys.length;) {
       try {
@@ -197,7 +197,7 @@ export class FollowTarget {
     }
   }
 
-  /** Passes the selection's changes up to now to `foreign`. The calls take turns, so that none is noted twice. */
+  /** Passes the selection's changes up to now to `foreign`. Calls run one at a time, so no change is noted twice. */
   #catchUp(): Promise<void> {
     const catchUp = async (): Promise<void> => {
       const { client, position } = await this.#findPrimary();

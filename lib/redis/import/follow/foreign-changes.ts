@@ -1,8 +1,8 @@
 /**
- * Tells the follower's own writes from other changes of the selection in the cluster.
+ * Tells the import's own writes from other changes of the selection in the cluster.
  *
  * A watch does not say who has written a key. But each line of an upload causes at most one change, so any further
- * change of that key makes it a *suspect*. That proves nothing: the key may have expired, or the follower's own write
+ * change of that key makes it a *suspect*. That proves nothing: the key may have expired, or the import's own write
  * may have come second. Only a comparison with Redis decides.
  */
 import type { Change } from '../../../client/call-types.ts';

@@ -6,7 +6,7 @@ const RETRY_MS = 250;
 const LAST_STEP_MS_MAX = 60_000;
 const WARNING_INTERVAL_MS = 30_000;
 
-/** Decides how long a follower retries: not at its start, without end while it follows, and briefly in its last step. */
+/** Decides how long a live import retries: not at its start, without end while it follows, and briefly in its last step. */
 export class Outages {
   readonly #clock: Clock;
   readonly #warn: (text: string) => void;

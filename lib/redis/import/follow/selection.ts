@@ -1,7 +1,7 @@
 import { Glob } from '../../evaluator/commands/glob.ts';
 import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
 
-/** The keys of Redis that a follower copies. */
+/** The keys of Redis that a live import copies. */
 export class Selection {
   /** All selected names begin with this text. */
   readonly prefix: string;

@@ -8,7 +8,7 @@ import { RedisError } from '../redis-connection.ts';
 /** Every two seconds, each Sentinel publishes its view of the primary here, on all servers that it watches. */
 export const SENTINEL_CHANNEL = '__sentinel__:hello';
 
-/** The server that the follower began with is gone. */
+/** The server that the import began with is gone. */
 export class PrimaryReplaced extends RedisError {
   constructor(address: RedisAddress, event: string) {
     super('failed', `${nameOf(address)} ${event}, so it may lack the site's data`);

@@ -47,7 +47,7 @@ export class WaitQueuePolls {
     const { engine } = this.#dependencies.commits.target();
     if (this.#followed?.engine !== engine) this.endAll();
     const session = this.#sessions.get(poll.session);
-    if (session === undefined || !(await session.takeTurn(poll))) {
+    if (session === undefined || !(await session.admitInOrder(poll))) {
       return answerOf(this.#open(write.grant, engine), [], engine);
     }
     // A waiter has the permissions of the token that registered it. If the gateway's token has changed,

@@ -47,7 +47,7 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /** Waits for all earlier polls, which may arrive out of order. Returns false if the session has ended. */
-  async takeTurn({ number, caller }: PollWrite): Promise<boolean> {
+  async admitInOrder({ number, caller }: PollWrite): Promise<boolean> {
     while (!this.isEnded && number > this.#lastNumber + 1) await this.#changed.next();
     if (number <= this.#lastNumber) this.end();
     if (this.isEnded) return false;

@@ -1,4 +1,4 @@
-/** Runs one `FollowSession` after another, until one of them has made the last step. */
+/** A live import keeps a copy of a Redis up to date. It runs one `FollowSession` after another, until one of them has made the last step. */
 import { ShiplogError } from '../../../base/errors.ts';
 import { bytesOfText } from '../../evaluator/resp/reply.ts';
 import { shownKey } from '../key-notice.ts';
@@ -9,18 +9,18 @@ import { type FollowOptions, type FollowProgress, FollowSession } from './follow
 import type { Outages } from './outages.ts';
 import type { FollowEnd } from './verdict.ts';
 
-export interface FollowerOptions extends FollowOptions {
+export interface LiveImportOptions extends FollowOptions {
   readonly outages: Outages;
-  /** If false, the follower refuses to begin where it would have to delete a key. */
+  /** If false, the import refuses to begin where it would have to delete a key. */
   readonly mayReplace: boolean;
 }
 
-export class Follower {
-  readonly #options: FollowerOptions;
+export class LiveImport {
+  readonly #options: LiveImportOptions;
   #session: FollowSession | undefined;
   #hasBegun = false;
 
-  constructor(options: FollowerOptions) {
+  constructor(options: LiveImportOptions) {
     this.#options = options;
   }
 
