@@ -25,6 +25,12 @@ export interface OrderedKeys {
   readonly checked?: readonly string[];
 }
 
+export interface Claim {
+  /** Resolves when the earlier tickets of the keys are over. Undefined if there are none. */
+  readonly granted: Promise<unknown> | undefined;
+  readonly release: () => void;
+}
+
 /** The keys of tickets that are over are dropped in bulk, which costs less than deleting each. */
 const STALE_KEYS_MIN = 10_000;
 
@@ -37,16 +43,17 @@ export class WriteOrder {
   #keyCount = 0;
 
   /** Sends a request after the earlier ones of its keys. @throws ShiplogError `timeout` if they take too long. */
-  run<Result>(
-    { written, checked = [] }: OrderedKeys,
-    deadline: Deadline,
-    send: () => Promise<Result>,
-  ): Promise<Result> {
+  run<Result>(keys: OrderedKeys, deadline: Deadline, send: () => Promise<Result>): Promise<Result> {
+    const { granted, release } = this.claim(keys);
+    return (granted === undefined ? send() : waitForWrite(granted, deadline).then(send)).finally(release);
+  }
+
+  /** Takes one ticket for all keys. To avoid deadlocks, a caller that has to wait must hold no other ticket. */
+  claim({ written, checked = [] }: OrderedKeys): Claim {
     const earlier = [...new Set([...written, ...checked].flatMap((key) => this.latestOf(key) ?? []))];
     const ticket = this.begin(earlier);
     for (const key of written) this.add(key, ticket);
-    const sending = earlier.length === 0 ? send() : waitForWrite(endOf(earlier), deadline).then(send);
-    return sending.finally(() => this.end(ticket));
+    return { granted: earlier.length === 0 ? undefined : endOf(earlier), release: () => this.end(ticket) };
   }
 
   /** Runs the deletion of a range in order. `work` has to wait for `earlierEnd`. Deletions may run side by side. */

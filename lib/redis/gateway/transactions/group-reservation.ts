@@ -13,7 +13,7 @@ import type { Rows } from '../../evaluator/view/view.ts';
 import { RESERVATION_MS_MAX, reservationLengthFor } from '../../../protocol/reservation-document.ts';
 import type { Operation } from '../store/cluster.ts';
 import type { Database } from '../store/database.ts';
-import type { Claim } from '../store/key-claims.ts';
+import type { Claim } from '../../../client/queues/write-order.ts';
 
 export interface GroupReservationOptions {
   readonly clock: Clock;
@@ -33,7 +33,7 @@ const RENEWAL_INTERVAL_MS = RESERVATION_MS_MAX / 4;
 
 export class GroupReservation {
   readonly #options: GroupReservationOptions;
-  /** This group's locks in `KeyClaims`, by stored key. */
+  /** This group's locks in `Cluster.claims`, by stored key. */
   readonly #claims = new Map<string, Claim>();
   #granted: GrantedReservation | undefined;
   #attemptStartMs = 0;
@@ -58,9 +58,9 @@ export class GroupReservation {
     if (!this.#options.isWanted()) return undefined;
     const { claims } = this.#options.database.cluster;
     const further = (): string[] => storedKeys.filter((key) => !this.#claims.has(key));
-    if (claims.hasAny(further())) this.giveBack();
+    if (further().some((key) => claims.latestOf(key) !== undefined)) this.giveBack();
     const keys = further();
-    const claim = claims.claim(keys);
+    const claim = claims.claim({ written: keys });
     for (const key of keys) this.#claims.set(key, claim);
     return claim.granted;
   }
