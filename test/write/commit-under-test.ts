@@ -8,7 +8,7 @@ import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { Committer } from '../../lib/storage/committer.ts';
 import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-commit.ts';
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
-import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
+import { PageKeeper, pageCheck } from '../../lib/write/pages/page-keeper.ts';
 import { DiskGuard } from '../../lib/redis/primary/queue-limits/disk-guard.ts';
 import { ClusterTime } from '../../lib/storage/table/expiry/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
@@ -23,7 +23,6 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { commitSingle } from '../support/execute.ts';
 import { SPACE_CHECK } from '../../lib/write/commit-checks.ts';
 import { LockTable } from '../../lib/write/locks/lock-table.ts';
-import { pageCheck } from '../../lib/write/pages/page-check.ts';
 
 const CLUSTER_ID = 'c1'.repeat(16);
 export const EPOCH: EpochRef = { number: 1, id: '1e'.repeat(16) };

@@ -11,7 +11,6 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { Resolution } from '../calls/resolution.ts';
 import { type Deadline, waitForWrite } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
-import { KeyIndex, type KeySelection } from './key-index.ts';
 
 type SendResolution = (resolution: Resolution, deadline: Deadline) => Promise<void>;
 
@@ -40,6 +39,8 @@ interface GivenUpWrite extends WriteScope {
 const KEYS_MAX = 50_000;
 /** The caller of a request that has been out for this long may have given up, without saying so yet. */
 const LATE_MS = 100;
+
+export type KeySelection = readonly string[] | { readonly prefix: string };
 
 export class InDoubtWrites {
   readonly #send: SendResolution;
@@ -178,4 +179,40 @@ function mayMeet({ keys, anyKeyUnder }: WriteScope, selection: KeySelection): bo
     return anyKeyUnder !== undefined && selection.some((key) => key.startsWith(anyKeyUnder));
   }
   return (anyKeyUnder === undefined ? keys : [anyKeyUnder]).some((key) => key.startsWith(selection.prefix));
+}
+
+/** Finds items by key. An item may have many keys, and a key many items. */
+class KeyIndex<Item> {
+  readonly #items = new Map<string, Set<Item>>();
+
+  get isEmpty(): boolean {
+    return this.#items.size === 0;
+  }
+
+  hasAny(keys: readonly string[]): boolean {
+    return this.#items.size > 0 && keys.some((key) => this.#items.has(key));
+  }
+
+  add(keys: readonly string[], item: Item): void {
+    for (const key of keys) this.#items.set(key, (this.#items.get(key) ?? new Set<Item>()).add(item));
+  }
+
+  delete(keys: readonly string[], item: Item): void {
+    for (const key of keys) {
+      const items = this.#items.get(key);
+      items?.delete(item);
+      if (items?.size === 0) this.#items.delete(key);
+    }
+  }
+
+  /** Returns the items of the selected keys, each with one selected key that it has. */
+  find(selection: KeySelection): Map<Item, string> {
+    const keys =
+      'prefix' in selection
+        ? [...this.#items.keys()].filter((key) => key.startsWith(selection.prefix))
+        : selection;
+    const found = new Map<Item, string>();
+    for (const key of keys) this.#items.get(key)?.forEach((item) => found.set(item, key));
+    return found;
+  }
 }

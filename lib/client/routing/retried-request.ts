@@ -16,7 +16,6 @@ import { withoutSecrets } from '../request/secrets.ts';
 import { Countdown } from '../time/countdown.ts';
 import type { Deadline } from '../time/deadline.ts';
 import type { ClusterIdentity } from './cluster-identity.ts';
-import { expectsTls } from './expects-tls.ts';
 import type { NodeSelector } from './node-selector.ts';
 import { decideRetry, reportedErrorOf } from './retry-policy.ts';
 import type { TokenSource } from './token-source.ts';
@@ -59,6 +58,7 @@ const PAUSE_STEP_MS = 20;
 const PAUSE_MS_MAX = 500;
 /** With less time left, a retry would be cut off at once, and leave the outcome of a write unknown. */
 const ATTEMPT_MS_MIN = 10;
+const TLS_PROBE_MS = 1_000;
 
 export class RetriedRequest<Result> {
   readonly #context: RequestContext;
@@ -321,5 +321,25 @@ export class RetriedRequest<Result> {
     if (!this.#outcome.mayHaveHappened) return this.#reject(error);
     const reason = error instanceof Error ? error.message : String(error);
     this.#reject(outcomeUnknown(`the write may have happened: ${reason}`, error));
+  }
+}
+
+/**
+ * Returns whether the server at an http:// URL speaks TLS, by trying a handshake. The probe sends no token.
+ *
+ * Many servers with TLS close a plain connection without a response. That looks just like a node
+ * that has executed a write and then crashed.
+ */
+async function expectsTls(channel: Channel, url: string): Promise<boolean> {
+  const { protocol, hostname, port } = new URL(url);
+  if (protocol !== 'http:') return false;
+  const secureUrl = `https://${hostname}:${port || 80}`;
+  const exchange = new Exchange(channel, secureUrl, { totalMs: TLS_PROBE_MS, refusesRedirects: true });
+  try {
+    await exchange.send({ method: 'HEAD', target: '/healthz' });
+    await exchange.text();
+    return true;
+  } catch (error) {
+    return connectionFailureOf(error) === 'certificate';
   }
 }

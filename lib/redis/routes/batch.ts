@@ -1,4 +1,7 @@
 /** `POST /batch` with what a gateway adds: the client's role in a job queue, a staged transaction's step, a flush's note. */
+import * as v from 'valibot';
+import { ShiplogError } from '../../base/errors.ts';
+import { ID, WHOLE_NUMBER } from '../../base/schema.ts';
 import { bulkChangeFields } from '../../env/observe/bulk-change.ts';
 import { UsualAnswer, writtenKind } from '../../http/answer/data-answer.ts';
 import { rangeOf } from '../../http/answer/json-value.ts';
@@ -24,12 +27,17 @@ import {
   type WritingStep,
   isStagingStep,
 } from '../protocol/staging-document.ts';
-import { transactionStepIn } from './transaction-step.ts';
 
 interface GatewayBatch {
   readonly writes: readonly BatchWrite[];
   readonly step?: StagingStep | WritingStep | undefined;
 }
+
+const STEP = v.variant('step', [
+  v.object({ id: ID, step: v.literal('stage'), attempt: WHOLE_NUMBER, part: WHOLE_NUMBER }),
+  v.object({ id: ID, step: v.literal('commit'), attempt: WHOLE_NUMBER, partCount: WHOLE_NUMBER }),
+  v.object({ id: ID, step: v.picklist(['renew', 'abort', 'write']) }),
+]);
 
 export function parseBatch(redis: RedisSupport, call: WriteCall, body: ByteRange): ParsedWrite {
   const { head, grant } = call.request;
@@ -85,4 +93,17 @@ function batchIn(body: ByteRange, namespace: string): GatewayBatch {
 function respond(call: WriteCall, answer: StagingAnswer): void {
   const body = rangeOf(`${JSON.stringify(answer)}\n`);
   call.respond(new UsualAnswer(writtenKind('memory', 'json'), call.visiblePosition(), undefined, body));
+}
+
+/**
+ * Validates the member `transaction` of a batch.
+ * @param namespace is put in front of the id, so that no token can reach the transactions of another.
+ * @throws ShiplogError `bad-request`.
+ */
+function transactionStepIn(member: unknown, namespace: string): StagingStep | WritingStep {
+  const { success, output } = v.safeParse(STEP, member);
+  if (!success) {
+    throw new ShiplogError('bad-request', 'the field "transaction" is only for Redis gateways: leave it out');
+  }
+  return { ...output, id: `${namespace}/${output.id}` };
 }

@@ -10,7 +10,7 @@ import { createMetricsServer } from '../../env/observe/metrics-server.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { Gateway, type GatewayOptions, type GatewaySettings } from '../gateway/gateway.ts';
 import { outerSitesOf } from '../gateway/store/site-marks.ts';
-import { isMisconfiguration } from '../gateway/store/misconfiguration.ts';
+import { isMisconfiguration } from '../gateway/store/circuit-breaker.ts';
 import { gatewayMetrics } from './gateway-metrics.ts';
 import {
   type ListenAddress,

@@ -1,12 +1,15 @@
 /** Runs Lua 5.1 scripts against a `View` of the keys, with the same results as Valkey. */
-import type { Argv } from '../resp/argv.ts';
-import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
+import { fitsArity, nameOf } from '../commands/command.ts';
+import { DATA_COMMANDS, runCommand } from '../commands/data-commands.ts';
+import { SESSION_COMMAND_NAMES, unknownCommand } from '../commands/unsupported.ts';
+import { type Argv, sizeOfArgv } from '../resp/argv.ts';
+import { formatDouble } from '../resp/format-double.ts';
+import { type Bytes, type Reply, ReplyError, type RespVersion, sizeOfReply } from '../resp/reply.ts';
+import { checkBounds } from '../view/bounds.ts';
 import type { Interpreter, View } from '../view/view.ts';
 import { encodeValue } from './abi.ts';
 import { CompiledScripts } from './compiled-scripts.ts';
 import { type LuaLimits, loadEngine } from './engine.ts';
-import { formatDouble } from '../resp/format-double.ts';
-import { runFromScript } from './script-calls.ts';
 import { type Script, parseShebang } from './shebang.ts';
 import { fromLua, parseDouble } from './values.ts';
 import { formatInteger, parseUnsigned } from './wide-integers.ts';
@@ -23,6 +26,8 @@ interface Run extends Script {
 /** A special reply that aborts the script. server-api.lua turns it into an error that `pcall` can't catch. */
 const END_OF_RUN: Reply = { status: 'the evaluation is incomplete' };
 const IDLE_CALLS_MAX = 100;
+/** Caps the warnings about unsupported commands, because a script can call any number of different names. */
+const WARNINGS_MAX = 100;
 
 export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
   let run: Run;
@@ -105,4 +110,31 @@ function lineOfTailCall(body: Bytes): string {
   const candidates = lines.flatMap((line, index) => (/\breturn\s+[\w.:]*\(/.test(line) ? [index + 1] : []));
   if (lines.length === 1) return '1';
   return candidates.length === 1 ? String(candidates[0]) : '?';
+}
+
+/**
+ * Runs the command that a Lua script has passed to `redis.call`.
+ * @throws SplitAndRetry if the script exceeds a limit, for example on memory.
+ */
+function runFromScript(view: View, argv: Argv, isReadOnly: boolean): Reply {
+  if (argv.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
+  // Check the memory limit first. A command may copy its arguments several times, and a single allocation far
+  // beyond the thread's heap limit crashes the whole process.
+  checkBounds(view, sizeOfArgv(argv));
+  const name = nameOf(argv);
+  const command = DATA_COMMANDS.get(name);
+  if (command === undefined || command.flags.includes('noscript')) {
+    const isKnown = command !== undefined || SESSION_COMMAND_NAMES.has(name);
+    const error = isKnown ? `ERR '${name}' is not allowed from script` : unknownCommand(name);
+    if (view.warnings.size < WARNINGS_MAX) view.warnings.add(error);
+    return { error };
+  }
+  if (!fitsArity(command, argv)) return { error: 'ERR Wrong number of args calling command from script' };
+  if (isReadOnly && command.flags.includes('write')) {
+    return { error: 'ERR Write commands are not allowed from read-only scripts.' };
+  }
+  const reply = runCommand(view, argv);
+  // Passing the reply to Lua copies it.
+  checkBounds(view, sizeOfReply(reply));
+  return reply;
 }

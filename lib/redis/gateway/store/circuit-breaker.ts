@@ -16,7 +16,6 @@ import { loggedMessage } from '../../../env/observe/logged-key.ts';
 import type { GatewayLog } from '../observe/gateway-log.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import { ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
-import { isMisconfiguration } from './misconfiguration.ts';
 
 export interface BreakerDependencies {
   readonly clock: Clock;
@@ -33,6 +32,8 @@ const EARLY_END_MS = 1_000;
 /** During an outage, one command per `RECHECK_PAUSE_MS` first waits up to this long for a probe. */
 const RECHECK_WAIT_MS = 100;
 const RECHECK_PAUSE_MS = 500;
+/** The 4xx statuses with which a proxy may report that the nodes are down or busy, or a request too large. */
+const TRANSIENT_PROXY_STATUSES = new Set([404, 408, 413, 429]);
 
 /** Thrown instead of sending a request while the cluster is unavailable. */
 export class Outage extends ReplyError {}
@@ -161,4 +162,14 @@ function causeOf(error: unknown): { readonly code: string; readonly message: str
   if (!isShiplogError(error)) return { code: 'timeout', message: 'no answer came in time' };
   if (error.code === 'outcome-unknown') return causeOf(error.cause);
   return { code: error.code, message: messageOf(error) };
+}
+
+/** Returns whether the gateway's URLs, CA or token caused the error, so that waiting won't help. */
+export function isMisconfiguration(error: unknown): boolean {
+  if (!isShiplogError(error)) return false;
+  if (error.code !== 'peer-protocol') {
+    return error.code === 'bad-config' || error.status === 401 || error.status === 403;
+  }
+  const { status } = error.extra;
+  return typeof status === 'number' && status >= 400 && status < 500 && !TRANSIENT_PROXY_STATUSES.has(status);
 }

@@ -5,7 +5,6 @@ import type { Caller } from '../caller.ts';
 import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
 import { COLLECTION_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
-import { mayBePartOfFill } from '../../evaluator/commands/fill-commands.ts';
 import { isPublish } from '../../evaluator/commands/messages.ts';
 import { keysAcrossDatabases } from '../../evaluator/commands/select.ts';
 import { isEval } from '../../evaluator/lua/script-cache.ts';
@@ -21,6 +20,15 @@ import type { QueuedTransaction } from './key-queues.ts';
 const ONE_COLLECTION = Symbol('one collection');
 /** This is enough for the scripts of rate limiters and locks. */
 const SHARED_SCRIPT_KEYS_MAX = 4;
+
+/**
+ * The commands with which cache libraries store entries. Other writes and scripts may update data that must
+ * not be lost, such as a rate limit's counter.
+ */
+const STORING_COMMANDS: ReadonlySet<string> = new Set([
+  ...['set', 'setex', 'psetex', 'setnx', 'mset', 'msetnx', 'hset', 'hmset', 'hsetnx'],
+  ...['del', 'unlink', 'expire', 'pexpire', 'expireat', 'pexpireat'],
+]);
 
 /** A transaction with its client and its progress, from being queued to having a result. */
 export class PendingTransaction implements QueuedTransaction {
@@ -169,4 +177,9 @@ function blindWritesOf(commands: readonly Argv[], layout: KeyLayout): PendingTra
     all.push(writes);
   }
   return all;
+}
+
+/** A fill is a cache write that is acknowledged before its sync (see lib/write/fills/README.md). */
+function mayBePartOfFill(argv: Argv): boolean {
+  return STORING_COMMANDS.has(nameOf(argv)) || !dataCommandOf(argv).flags.includes('write');
 }
