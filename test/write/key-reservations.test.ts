@@ -55,7 +55,7 @@ describe('the queues of key reservations', () => {
 
     beforeEach(async () => {
       reservations = new KeptReservations({ clock, random: new SeededRandom(1) });
-      id = reservations.keep(await locks.reserve(['key']), 1_000);
+      id = reservations.keep((await locks.reserve(['key']))!, 1_000);
     });
 
     async function renewFor(durationMs: number): Promise<void> {
