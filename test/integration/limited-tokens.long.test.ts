@@ -238,7 +238,6 @@ describe('an access token that is limited to prefixes', () => {
             version: EVALUATOR_VERSION,
             prefix,
             channelPrefix: `${prefix}channels/`,
-            allowsPages: true,
             leafBytes: 4_096,
             transactions,
           };

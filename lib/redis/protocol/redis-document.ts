@@ -79,8 +79,6 @@ export interface RedisRequest extends RoleFields {
   readonly databaseIndex?: number | undefined;
   /** The key prefix of the gateway's Pub/Sub channels. */
   readonly channelPrefix: string;
-  /** A node of release 1.2.0 requires this field. */
-  readonly allowsPages: true;
   readonly leafBytes: number;
   readonly collectionBytesMax?: number | undefined;
   readonly transactions: readonly RedisTransaction[];

@@ -3,7 +3,12 @@
  * conflict the primary *reserves* the keys: other writers wait briefly while the group retries.
  * lib/write/locks/README.md explains the protocol.
  */
-import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/gateway-client.ts';
+import {
+  type BatchTerms,
+  type Claim,
+  type GrantedReservation,
+  reservationIn,
+} from '../../client/gateway-client.ts';
 import { type CallOptions, PreconditionFailed, isShiplogError } from '../../../client/index.ts';
 import type { Clock, Timer } from '../../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -13,7 +18,6 @@ import type { Rows } from '../../evaluator/view/view.ts';
 import { RESERVATION_MS_MAX, reservationLengthFor } from '../../../protocol/reservation-document.ts';
 import type { Operation } from '../store/cluster.ts';
 import type { Database } from '../store/database.ts';
-import type { Claim } from '../../../client/queues/write-order.ts';
 
 export interface GroupReservationOptions {
   readonly clock: Clock;

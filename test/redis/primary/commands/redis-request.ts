@@ -36,7 +36,6 @@ export function documentOf(commands: readonly string[]): RedisRequest {
     version: EVALUATOR_VERSION,
     prefix: 'db/',
     channelPrefix: 'redis/channels/',
-    allowsPages: true,
     leafBytes: 16_384,
     transactions: [transaction],
   };
