@@ -1,17 +1,12 @@
 /** Tells `Acknowledgements` which replicas a write has to wait for, also while the node closes its log. */
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { AcknowledgementsOptions, ConfirmedMember, RollCall } from '../write/acknowledgements.ts';
-import type { ClusterOptions } from './cluster-options.ts';
 import type { FailoverPolicy } from './failover-policy.ts';
-import type { MemberList } from './membership/member-list.ts';
+import type { NodeBase } from './node-base.ts';
 import type { Downstream } from './replication/downstream.ts';
 import type { LeaseGranter } from './read-leases/lease-granter.ts';
 
-export interface AcknowledgementRulesDependencies {
-  readonly node: Pick<ClusterOptions, 'environment' | 'arbiter'>;
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  readonly members: Pick<MemberList, 'all'>;
+interface AcknowledgementRulesDependencies extends NodeBase {
   /** Returns undefined from the moment at which the node begins to close its log. */
   readonly downstream: () => Downstream | undefined;
   /** Returns undefined while the node has no open log. */
@@ -23,20 +18,18 @@ const NO_WRITE_LSN = -1;
 const EVERY_WRITE_LSN = Number.POSITIVE_INFINITY;
 const UNANSWERED: RollCall = { answerCount: () => 0 };
 
-export function acknowledgementRules(
-  dependencies: AcknowledgementRulesDependencies,
-): AcknowledgementsOptions {
-  const { node, downstream, ackBoundKeeper, policy } = dependencies;
+export function acknowledgementRules(shared: AcknowledgementRulesDependencies): AcknowledgementsOptions {
+  const { node, clock, downstream, ackBoundKeeper, policy } = shared;
   return {
-    clock: node.environment.clock,
-    others: () => downstream()?.membership.confirmedMembers ?? unconfirmedMembers(dependencies),
+    clock,
+    others: () => downstream()?.membership.confirmedMembers ?? unconfirmedMembers(shared),
     // A node that is closing its log hears no confirmations any more, so holders can't get its last writes.
     minAppliedLsn: () =>
-      downstream()?.leases.minAppliedLsn ?? (hasHolders(dependencies) ? NO_WRITE_LSN : EVERY_WRITE_LSN),
+      downstream()?.leases.minAppliedLsn ?? (hasHolders(shared) ? NO_WRITE_LSN : EVERY_WRITE_LSN),
     checkLeases: () => checkLeases(downstream()?.leases),
     beginRollCall: () => downstream()?.rollCalls.begin() ?? UNANSWERED,
     failover: node.arbiter && {
-      mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(dependencies),
+      mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(shared),
       stallReason: () => policy().stallReason,
     },
     mayAcknowledge: (lsn, isReplicated) => ackBoundKeeper()?.mayAcknowledge(lsn, isReplicated) ?? false,

@@ -16,6 +16,8 @@ export interface ClusterOptions {
   readonly version: string;
   /** Other nodes reach this node at this URL. */
   readonly advertiseUrl: string;
+  /** True if the operator has said that a node without data founds a cluster. */
+  readonly isNewCluster: boolean;
   /** A replica, or a node without data, follows the node at this URL. */
   readonly follow: string | undefined;
   readonly peers: readonly string[];

@@ -1,31 +1,17 @@
 /** Retries saving the node's identity and the member list, if a full disk made an earlier save fail. */
 import { isDiskFull } from '../base/errors.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { MemberList } from './membership/member-list.ts';
-import type { UpstreamLink } from './replication/upstream-link.ts';
-import type { Role } from './role.ts';
+import { Component } from './component.ts';
+import type { NodeState } from './node-state.ts';
 
-export interface DeferredSavesOptions {
-  readonly directory: DataDirectory;
-  readonly members: MemberList;
-  readonly role: Pick<Role, 'fail'>;
-  readonly upstream: Pick<UpstreamLink, 'confirm'>;
-}
-
-export class DeferredSaves {
-  readonly #options: DeferredSavesOptions;
+export class DeferredSaves extends Component<NodeState> {
   #isSaving = false;
-
-  constructor(options: DeferredSavesOptions) {
-    this.#options = options;
-  }
 
   /**
    * Starts one attempt to save the identity and the member list, unless both are saved or an attempt is still
    * running.
    */
   retry(): void {
-    const { directory, members, role, upstream } = this.#options;
+    const { directory, members, role, upstream } = this.shared;
     if (this.#isSaving || (directory.isIdentitySaved && members.isSaved)) return;
     this.#isSaving = true;
     const failUnlessDiskFull = (error: unknown): void => {

@@ -3,39 +3,20 @@
  * processes must never confirm writes or vote under the same id.
  */
 import { randomId } from '../env/random.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { ClusterOptions } from './cluster-options.ts';
-import type { CurrentGeneration } from './current-generation.ts';
-import type { VoteBook } from './votes/vote-book.ts';
-import type { FullDiskPolicy } from './full-disk-policy.ts';
-import type { UpstreamLink } from './replication/upstream-link.ts';
+import { Component } from './component.ts';
+import type { NodeState } from './node-state.ts';
 
-export interface NodeIdChangeOptions {
-  readonly node: ClusterOptions;
-  readonly directory: DataDirectory;
-  readonly book: VoteBook;
-  readonly generation: Pick<CurrentGeneration, 'dropFollowers' | 'admitFollowers'>;
-  readonly upstream: Pick<UpstreamLink, 'stop'>;
-  readonly fullDisk: FullDiskPolicy;
-}
-
-export class NodeIdChange {
-  readonly #options: NodeIdChangeOptions;
-
-  constructor(options: NodeIdChangeOptions) {
-    this.#options = options;
-  }
-
+export class NodeIdChange extends Component<NodeState> {
   /** Makes this node a replica with a new id. It keeps its data; the caller has to set its upstream. */
   async takeNewId(because: string): Promise<void> {
-    const { node, directory, book, generation, upstream, fullDisk } = this.#options;
+    const { environment, logger, directory, book, generation, upstream, fullDisk } = this.shared;
     await upstream.stop();
     const formerNodeId = directory.identity.nodeId;
     await fullDisk.trySave('note the new id of this node', async () => {
-      await directory.beginAs(randomId(node.environment.random));
+      await directory.beginAs(randomId(environment.random));
       await book.beginAs(directory.identity.nodeId);
     });
-    node.logger.warn('this node goes on as a replica with an id of its own', {
+    logger.warn('this node goes on as a replica with an id of its own', {
       because,
       nodeId: directory.identity.nodeId,
       formerNodeId,

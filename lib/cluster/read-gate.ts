@@ -1,41 +1,29 @@
 /** Decides whether a node may serve reads, and builds the `not-ready` error if it may not. */
 import { ShiplogError } from '../base/errors.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { DataReplacement } from './bootstrap/data-replacement.ts';
 import type { SnapshotFailure } from './bootstrap/snapshot-failure.ts';
-import type { CurrentGeneration } from './current-generation.ts';
-import type { UpstreamAddress } from './replication/upstream-address.ts';
+import { Component } from './component.ts';
+import type { NodeState } from './node-state.ts';
 import { servesReads } from './role-machine.ts';
-import type { Role } from './role.ts';
 
-export interface ReadGateOptions {
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  readonly role: Pick<Role, 'state'>;
-  readonly generation: Pick<CurrentGeneration, 'engine'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+interface ReadGateDependencies extends NodeState {
   readonly replacement: Pick<DataReplacement, 'snapshotFailure'>;
 }
 
-export class ReadGate {
-  readonly #options: ReadGateOptions;
-
-  constructor(options: ReadGateOptions) {
-    this.#options = options;
-  }
-
+export class ReadGate extends Component<ReadGateDependencies> {
   /**
    * Returns the storage engine for a client's read.
    * @throws ShiplogError `not-ready` if the node has no consistent data that clients may read.
    */
   readableEngine(): Engine {
-    const { engine } = this.#options.generation;
-    if (engine === undefined || !servesReads(this.#options.role.state)) throw this.notReady();
+    const { engine } = this.shared.generation;
+    if (engine === undefined || !servesReads(this.shared.role.state)) throw this.notReady();
     return engine;
   }
 
   notReady(): ShiplogError {
-    const { directory, role, replacement } = this.#options;
+    const { directory, role, replacement } = this.shared;
     // If a snapshot download is failing, report that in preference to any other reason. The node can't
     // recover without the snapshot, so the download is what the operator must fix.
     const failure = replacement.snapshotFailure;
@@ -46,7 +34,7 @@ export class ReadGate {
   }
 
   #noSnapshot(failure: SnapshotFailure): ShiplogError {
-    const { directory, role, upstreamAddress } = this.#options;
+    const { directory, role, upstreamAddress } = this.shared;
     const { nodeId } = directory.identity;
     // Detect a cycle: for example, A waits for a snapshot from B, and B waits for a snapshot from A. The
     // message normally quotes the other node's error. In a cycle it must not do so, because the nodes would

@@ -1,7 +1,7 @@
 /**
  * Creates and connects the components that make a node a member of a cluster.
  *
- * Each step builds on the components of the earlier ones. To call a component that is created later, a component
+ * Each step adds a layer of the state that they share (see `cluster/component`). To call a component that is created later, a component
  * uses a callback. No callback runs until all components exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -10,8 +10,12 @@ import { AutoFailover } from '../cluster/auto-failover/auto-failover.ts';
 import { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import { TableRepair } from '../cluster/bootstrap/table-repair.ts';
 import { ControlLoop } from '../cluster/control/control-loop.ts';
+import type { Coordination } from '../cluster/coordination.ts';
 import { DeferredSaves } from '../cluster/deferred-saves.ts';
 import { EpochChanges } from '../cluster/epochs/epoch-changes.ts';
+import type { NodeBase } from '../cluster/node-base.ts';
+import type { NodeControls } from '../cluster/node-controls.ts';
+import type { NodeState } from '../cluster/node-state.ts';
 import { PromotionCoordinator } from '../cluster/promotion/promotion-coordinator.ts';
 import { manualFailover } from '../cluster/promotion/manual-failover.ts';
 import type { FailoverPolicy } from '../cluster/failover-policy.ts';
@@ -62,44 +66,22 @@ export interface AssemblyOptions {
   readonly extendWritePath: GenerationSlotOptions['extendWritePath'];
 }
 
-/** The node's role, its data and its link to the upstream. Each later component picks the parts that it needs. */
-interface NodeState extends Pick<AssemblyOptions, 'node' | 'directory' | 'members' | 'book'> {
-  readonly role: Role;
-  readonly replicaRole: ReplicaRole;
-  readonly fullDisk: FullDiskPolicy;
-  readonly time: ClusterTime;
-  readonly acknowledgements: Acknowledgements;
-  readonly generation: GenerationSlot;
-  readonly earlyMark: EarlyMark;
-  readonly upstream: UpstreamLink;
-  readonly upstreamAddress: UpstreamAddress;
-  readonly step: LeasedReads;
-  readonly keepsStep: () => boolean;
-}
-
-/** The components that carry out a change of role. */
-interface RoleChanges extends NodeState {
-  readonly fencing: Fencing;
-  readonly idChange: NodeIdChange;
-  readonly salvage: SalvageKeeper;
-  readonly replacement: DataReplacement;
-  readonly facts: NodeFacts;
-  readonly following: Following;
-  readonly epochs: EpochChanges;
-}
-
-/** The components that react to the other nodes. */
-interface Coordination extends RoleChanges {
-  readonly coordinator: PromotionCoordinator;
-  readonly upstreamEvents: UpstreamEvents;
-  /** Removes a node from the member list and from the primary's followers. */
-  readonly dropMember: (nodeId: string) => Promise<void>;
-}
-
-/** Only the class `Node` holds all components. Other code is given those that it needs. */
+/** The last layer of the node's shared state. The parts in this folder take it. */
 export interface ClusterComponents extends Coordination {
+  readonly node: NodeOptions;
+  /** Returns the options that a reload may change. */
+  readonly live: () => LiveNodeOptions;
+  readonly generation: GenerationSlot;
+  readonly replacement: DataReplacement;
+  /** Writes the salvage files, and lists those that wait for an operator. */
+  readonly salvage: SalvageKeeper;
+  /** Handles the upstream's heartbeats, member lists and refusals. */
+  readonly upstreamEvents: UpstreamEvents;
+  /** Says who replaces a failed primary. */
   readonly policy: FailoverPolicy;
+  /** Runs the periodic checks. */
   readonly control: ControlLoop;
+  /** Decides whether the node may serve reads. */
   readonly readGate: ReadGate;
 }
 
@@ -107,37 +89,67 @@ type Later = () => ClusterComponents;
 
 export function assembleCluster(options: AssemblyOptions): ClusterComponents {
   const later: Later = () => components;
-  const state = assembleState(options, later);
-  const roleChanges = addRoleChanges(state, options, later);
-  const coordination = addCoordination(roleChanges, later);
-  const policy = failoverPolicyOf(coordination, options);
-  const control = controlLoopOf(coordination, policy, options);
-  const components = { ...coordination, policy, control, readGate: new ReadGate(coordination) };
+  const state = addState(assembleBase(options, later), options, later);
+  const controls = addControls(state, options, later);
+  const roleChanges = { ...controls, following: new Following(controls), epochs: new EpochChanges(controls) };
+  const coordination = { ...roleChanges, coordinator: new PromotionCoordinator(roleChanges) };
+  const upstreamEvents = new UpstreamEvents({
+    ...coordination,
+    onHeartbeat: (heartbeat) => state.generation.current?.archiving?.noteHeartbeat(heartbeat),
+  });
+  const policy = failoverPolicyOf(coordination, options, later);
+  const components = {
+    ...coordination,
+    node: options.node,
+    live: options.live,
+    generation: state.generation,
+    upstreamEvents,
+    policy,
+    control: controlLoopOf(coordination, policy, options, later),
+    readGate: new ReadGate(coordination),
+  };
   return components;
 }
 
-function assembleState(options: AssemblyOptions, later: Later): NodeState {
-  const { node, directory, members, book, failoverFile, live } = options;
-  const { clock } = node.environment;
+function assembleBase(options: AssemblyOptions, later: Later): NodeBase {
+  const { node, directory, members, book, live } = options;
+  const { environment, logger } = node;
+  const { clock } = environment;
   const role = roleOf(options, later);
   const fullDisk = new FullDiskPolicy(node, role);
   const { clockAheadMs, clockCorrections: corrections } = directory.identity;
-  const time = new ClusterTime({ clock, leads: () => commitsWrites(role.state), clockAheadMs, corrections });
-  const keepsStep = (): boolean => isStepConfigured(live());
-  const replicaRole = new ReplicaRole({ node, directory, members, fullDisk });
-  const base = { node, directory, members, book, role, replicaRole, fullDisk, time, keepsStep };
+  return {
+    node,
+    environment,
+    clock,
+    logger,
+    directory,
+    members,
+    book,
+    role,
+    replicaRole: new ReplicaRole({ node, directory, members, fullDisk }),
+    fullDisk,
+    time: new ClusterTime({ clock, leads: () => commitsWrites(role.state), clockAheadMs, corrections }),
+    keepsStep: () => isStepConfigured(live()),
+  };
+}
 
+function addState(
+  base: NodeBase,
+  options: AssemblyOptions,
+  later: Later,
+): NodeState & Pick<ClusterComponents, 'generation'> {
+  const { node, failoverFile, live } = options;
+  const { clock, members, role } = base;
   const policy = (): FailoverPolicy => later().policy;
   const minAppliedChanges = new Broadcast();
   const longLeases = failoverFile && new LongLeases(clock, failoverFile, node.failoverAfterMs);
-  const upstreamAddress = new UpstreamAddress({ ...base, follow: node.follow });
+  const upstreamAddress = new UpstreamAddress(base);
   const upstream = new UpstreamLink({
     ...base,
-    nodeId: () => directory.identity.nodeId,
     longLeases,
     listener: () => later().upstreamEvents,
     onMinAppliedLsn: () => minAppliedChanges.fire(),
-    onFailed: (error) => role.fail(error),
   });
   const acknowledgements = new Acknowledgements(
     acknowledgementRules({
@@ -150,6 +162,7 @@ function assembleState(options: AssemblyOptions, later: Later): NodeState {
   const earlyMark = new EarlyMark({ ...base, epochId: () => generation.engine?.history.current?.id });
   const generation: GenerationSlot = new GenerationSlot({
     ...base,
+    node,
     live,
     acknowledgements,
     freeBytes: options.freeBytes,
@@ -191,9 +204,12 @@ function roleOf({ node, directory, members, book, failoverFile }: AssemblyOption
   return role;
 }
 
-function addRoleChanges(state: NodeState, { live }: AssemblyOptions, later: Later): RoleChanges {
-  const fencing = new Fencing({ ...state, logger: state.node.logger });
-  const idChange = new NodeIdChange(state);
+function addControls(
+  state: NodeState,
+  { live }: AssemblyOptions,
+  later: Later,
+): NodeControls & Pick<ClusterComponents, 'salvage' | 'replacement'> {
+  const fencing = new Fencing(state);
   const salvage = new SalvageKeeper(state);
   const replacement = new DataReplacement({ ...state, salvage, fencing });
   const facts = new NodeFacts({
@@ -201,39 +217,27 @@ function addRoleChanges(state: NodeState, { live }: AssemblyOptions, later: Late
     replacement,
     defaultAck: () => strongerAck(live().ackDefault, live().ackMinimum),
     failoverReport: () => later().policy.report(),
-    isArchiveContested: () => state.generation.current?.archiving?.isContested === true,
+    isArchiveContested: () => later().generation.current?.archiving?.isContested === true,
   });
-  const parts = { ...state, fencing, idChange, salvage, replacement, facts };
-  return { ...parts, following: new Following(parts), epochs: new EpochChanges(parts) };
-}
-
-function addCoordination(parts: RoleChanges, later: Later): Coordination {
-  const { node, members, generation, time } = parts;
   const dropMember = async (nodeId: string): Promise<void> => {
-    await members.remove(nodeId);
-    generation.downstream?.followers.forget(nodeId);
+    await state.members.remove(nodeId);
+    state.generation.downstream?.followers.forget(nodeId);
   };
-  const coordinator = new PromotionCoordinator({
-    ...parts,
-    environment: node.environment,
-    logger: node.logger,
+  const idChange = new NodeIdChange(state);
+  return {
+    ...state,
+    fencing,
+    idChange,
+    salvage,
+    replacement,
+    facts,
     dropMember,
-    policy: () => later().policy,
-    onPeerTime: (timeMs, roundTripMs) => time.notePeer(timeMs, roundTripMs),
-  });
-  const upstreamEvents = new UpstreamEvents({
-    ...parts,
-    coordinator,
-    onHeartbeat: (heartbeat) => generation.current?.archiving?.noteHeartbeat(heartbeat),
-  });
-  return { ...parts, coordinator, upstreamEvents, dropMember };
+    getPolicy: () => later().policy,
+  };
 }
 
-function failoverPolicyOf(
-  parts: Coordination,
-  { failoverFile, writeProbe }: AssemblyOptions,
-): FailoverPolicy {
-  const { node, generation } = parts;
+function failoverPolicyOf(parts: Coordination, options: AssemblyOptions, later: Later): FailoverPolicy {
+  const { node, failoverFile, writeProbe } = options;
   if (node.arbiter === undefined) return manualFailover(parts);
   return new AutoFailover({
     ...parts,
@@ -241,24 +245,25 @@ function failoverPolicyOf(
     file: failoverFile!,
     writeProbe,
     hasArchive: node.archive !== undefined,
-    isArchiveAhead: async (signal) => (await generation.current?.archiving?.isAhead(signal)) ?? false,
+    isArchiveAhead: async (signal) => (await later().generation.current?.archiving?.isAhead(signal)) ?? false,
   });
 }
 
-function controlLoopOf(parts: Coordination, policy: FailoverPolicy, options: AssemblyOptions): ControlLoop {
-  const { node, role, coordinator, generation } = parts;
+function controlLoopOf(
+  parts: Coordination,
+  policy: FailoverPolicy,
+  options: AssemblyOptions,
+  later: Later,
+): ControlLoop {
   const deferredSaves = new DeferredSaves(parts);
   const tableRepair = new TableRepair(parts);
   return new ControlLoop({
-    clock: node.environment.clock,
-    logger: node.logger,
-    role,
-    coordinator,
+    ...parts,
     policy,
     runHousekeeping: () => {
       deferredSaves.retry();
       tableRepair.attempt();
-      generation.current?.ackBoundKeeper.beginPause();
+      later().generation.current?.ackBoundKeeper.beginPause();
       options.sampleChecks();
     },
   });

@@ -9,7 +9,6 @@ import type { LiveNodeOptions } from './live-options.ts';
 
 export interface NodeOptions extends ClusterOptions {
   readonly dataDirectory: string;
-  readonly isNewCluster: boolean;
   readonly replicaWrites: 'forward' | 'redirect' | 'reject';
   /** Limits the memory for recently read rows; 0 disables the cache. */
   readonly cacheBytes: number;

@@ -67,10 +67,6 @@ export class Node implements NodeApi {
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: NodeReport;
-  readonly #options: NodeOptions;
-  readonly #directory: DataDirectory;
-  readonly #members: MemberList;
-  readonly #book: VoteBook;
   readonly #failoverFile: FailoverFile | undefined;
   readonly #cluster: ClusterComponents;
   readonly #data: DataServices;
@@ -100,10 +96,6 @@ export class Node implements NodeApi {
     const options = withPeerTokens(given);
     const { environment, logger, metrics } = options;
     const live = (): LiveNodeOptions => this.#live;
-    this.#options = options;
-    this.#directory = directory;
-    this.#members = members;
-    this.#book = book;
     this.#failoverFile = failoverFile;
     this.#live = options.live;
     this.#writeProbe = new WriteProbe({
@@ -129,8 +121,8 @@ export class Node implements NodeApi {
         diskChecks?.sample();
       },
     });
-    const { role, generation, upstream, upstreamAddress, readGate, step, acknowledgements } = this.#cluster;
-    const { replacement, idChange, facts, fencing, epochs, coordinator, policy, fullDisk } = this.#cluster;
+    const cluster = this.#cluster;
+    const { role, generation, step, policy, fullDisk } = cluster;
     this.#snapshots = new SnapshotService({
       store: () => generation.engine?.store,
       logStartLsn: () => generation.engine?.wal.start.lsn ?? 0,
@@ -142,21 +134,7 @@ export class Node implements NodeApi {
       metrics,
     });
     this.step = step;
-    const host = dataHostOf({
-      node: options,
-      clientTransport: given.environment.transport,
-      live,
-      directory,
-      members,
-      role,
-      generation,
-      upstream,
-      upstreamAddress,
-      readGate,
-      step,
-      policy,
-      acknowledgements,
-    });
+    const host = dataHostOf({ ...cluster, clientTransport: given.environment.transport });
     // Exports keep their temporary copies in the snapshot directory. It is emptied at each start, so leftover
     // copies are removed.
     this.#data = createDataServices(
@@ -185,51 +163,16 @@ export class Node implements NodeApi {
       readLeases: () => generation.downstream?.leases,
     });
     this.peers = new PeerService({
-      role,
-      generation,
-      readGate,
-      coordinator,
-      policy,
-      clock: environment.clock,
-      logger,
+      ...cluster,
       snapshots: this.#snapshots,
       routing: this.#data.routing,
       fills: this.#data.fills,
       current: this.#data.current,
     });
-    this.admin = new AdminService({
-      ...this.#cluster,
-      node: options,
-      directory,
-      members,
-      writes: this.#data.writes,
-    });
-    this.#recovery = new Recovery({
-      time: this.#cluster.time,
-      node: options,
-      directory,
-      members,
-      book,
-      role,
-      generation,
-      upstreamAddress,
-      fencing,
-      epochs,
-      idChange,
-      fullDisk,
-      formerUrl: facts.formerUrl,
-    });
-    this.#restored = new RestoredPrimary({
-      node: options,
-      directory,
-      members,
-      role,
-      generation,
-      upstreamAddress,
-      idChange,
-      coordinator,
-    });
-    const stateChecks = new StateChecks({ ...this.#cluster, node: options, directory, members });
+    this.admin = new AdminService({ ...cluster, writes: this.#data.writes });
+    this.#recovery = new Recovery(cluster);
+    this.#restored = new RestoredPrimary(cluster);
+    const stateChecks = new StateChecks(cluster);
     const diskChecks =
       options.triesDisk === true
         ? new DiskChecks({
@@ -241,28 +184,13 @@ export class Node implements NodeApi {
           })
         : undefined;
     this.report = new NodeReport({
+      ...cluster,
       recovery: this.#recovery,
-      node: options,
-      live,
-      directory,
-      members,
-      book,
-      role,
-      generation,
-      upstream,
-      upstreamAddress,
-      readGate,
-      step,
-      replacement,
-      salvage: this.#cluster.salvage,
-      coordinator,
-      policy,
       snapshots: this.#snapshots,
       extension: this.extension,
-      time: this.#cluster.time,
       checkSources: () => [
         // The status lists the checks in this order.
-        clockCheck(this.#cluster.time),
+        clockCheck(cluster.time),
         generation.current,
         stateChecks,
         diskChecks,
@@ -337,24 +265,21 @@ export class Node implements NodeApi {
    * waits only briefly for their answers. With an arbiter, it may then remain in the state `proving`.
    */
   async takeUpRole(): Promise<void> {
-    const { control, fullDisk } = this.#cluster;
-    const directory = this.#directory;
+    const { clock, directory, control, fullDisk } = this.#cluster;
     // News of another primary can fence a node at any step of its start. It needs the control loop all the more.
     if (this.#state === 'starting') await this.#takeFirstRole();
     if (isEnding(this.#state)) return;
     // If the data directory was copied from another node, record that it now belongs to this node. Recording
     // the new owner erases the evidence of the copy. So the code above must first have checked whether the
     // original node is still running.
-    await fullDisk.trySave('note that this data directory is in use', () =>
-      directory.own(this.#options.environment.clock.wallMs()),
-    );
+    await fullDisk.trySave('note that this data directory is in use', () => directory.own(clock.wallMs()));
     control.start();
     this.#restored.start();
   }
 
   async #takeFirstRole(): Promise<void> {
-    const { role } = this.#cluster;
-    const { fence } = this.#directory.identity;
+    const { role, directory } = this.#cluster;
+    const { fence } = directory.identity;
     let event = this.#firstEvent!;
     if (event === 'recovered-without-data') event = await this.#recovery.beginWithoutData();
     else if (fence === null && (await this.#restored.yieldAtStart())) event = 'recovered-without-data';
@@ -365,20 +290,20 @@ export class Node implements NodeApi {
   }
 
   async #beginAsPrimary(): Promise<void> {
-    const { environment, logger } = this.#options;
+    const { clock, logger } = this.#cluster;
     const cloneWarning = new LogOnce(logger, 'this node takes no writes yet: it would be a second primary');
     for (;;) {
       const peers = await lookForRivals(this.#cluster, cloneWarning);
       if (this.#state !== 'starting') return;
       if (peers !== undefined) return this.#cluster.policy.resumeAsPrimary(peers);
-      await sleep(environment.clock, CLONE_RETRY_MS);
+      await sleep(clock, CLONE_RETRY_MS);
     }
   }
 
   // ——— identity and options ———
 
   get nodeId(): string {
-    return this.#directory.identity.nodeId;
+    return this.#cluster.directory.identity.nodeId;
   }
 
   get clusterId(): string | null {
@@ -386,7 +311,7 @@ export class Node implements NodeApi {
   }
 
   get nodeName(): string {
-    return this.#options.name;
+    return this.#cluster.node.name;
   }
 
   /** Applies the options that may change while the node runs. */
@@ -457,10 +382,10 @@ export class Node implements NodeApi {
       () => this.#cluster.generation.saveCleanStop(),
       // Close the vote file and the member file before unlocking the directory. An aborted promotion may
       // still be writing to them.
-      () => this.#book.close(),
+      () => this.#cluster.book.close(),
       () => this.#failoverFile?.close(),
-      () => this.#members.close(),
-      () => this.#directory.close(),
+      () => this.#cluster.members.close(),
+      () => this.#cluster.directory.close(),
     ]);
   }
 }

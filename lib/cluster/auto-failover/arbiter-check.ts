@@ -3,16 +3,14 @@
  * permissions have changed, goes on serving reads, and would show its fault only in a failover.
  */
 import { messageOf } from '../../base/errors.ts';
-import type { Environment } from '../../env/environment.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
-import type { Check } from '../../protocol/check-document.ts';
+import type { Check, CheckFailure } from '../../protocol/check-document.ts';
 import { LastProbe } from '../../protocol/last-probe.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
-import type { ArbiterCalls } from '../record/arbiter-calls.ts';
+import { Component } from '../component.ts';
 import { CALL_TIMEOUT_MS } from '../record/call-arbiter.ts';
-import type { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../record/reading.ts';
-import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
+import type { FailoverState } from './failover-state.ts';
 import { objectionWindowMs } from './proof/challenger.ts';
 
 const NAME = 'arbiter';
@@ -23,38 +21,16 @@ const RETRY_MS = 1_200;
 const ERROR_COUNT_MIN = 3;
 const FAILED_INTERVAL_MS = 5_000;
 
-export interface ArbiterCheckDependencies {
-  readonly environment: Pick<Environment, 'clock' | 'random'>;
-  readonly register: Pick<LeaderRecordRegister, 'reading'>;
-  readonly probe: Pick<ProbeEntry, 'rewrite'>;
-  readonly calls: Pick<ArbiterCalls, 'allowanceMs'>;
-}
-
-export class ArbiterCheck {
-  readonly #dependencies: ArbiterCheckDependencies;
-  readonly #reads: LastingFailure;
-  readonly #writes: LastProbe;
+export class ArbiterCheck extends Component<FailoverState> {
+  readonly #reads = new LastingFailure({
+    name: NAME,
+    clock: this.shared.clock,
+    failure: () => this.#readFailure(),
+  });
+  readonly #writes = new LastProbe({ name: NAME, clock: this.shared.clock, validMs: 3 * INTERVAL_MS });
   #errorCount = 0;
   #passedMs = Number.NEGATIVE_INFINITY;
   #writeFailure: string | undefined;
-
-  constructor(dependencies: ArbiterCheckDependencies) {
-    const { environment, register } = dependencies;
-    const { clock } = environment;
-    this.#dependencies = dependencies;
-    this.#writes = new LastProbe({ name: NAME, clock, validMs: 3 * INTERVAL_MS });
-    this.#reads = new LastingFailure({
-      name: NAME,
-      clock,
-      failure: () =>
-        hasVersion(register.reading)
-          ? undefined
-          : {
-              cause: describeReading(register.reading),
-              remedy: "repair the arbiter, or this node's access to it",
-            },
-    });
-  }
 
   /** Says why the arbiter refuses this node's writes, or is undefined if it took the last one. */
   get writeFailure(): string | undefined {
@@ -73,7 +49,7 @@ export class ArbiterCheck {
 
   /** Returns the time until the next probe is due. */
   async tryWrite(): Promise<number> {
-    const { environment, register, probe, calls } = this.#dependencies;
+    const { environment, register, probe, calls } = this.shared;
     if (!hasVersion(register.reading)) {
       this.#errorCount = 0;
       return TICK_MS;
@@ -89,9 +65,15 @@ export class ArbiterCheck {
     return RETRY_MS * (1 + environment.random.uniform());
   }
 
+  #readFailure(): CheckFailure | undefined {
+    const { reading } = this.shared.register;
+    if (hasVersion(reading)) return undefined;
+    return { cause: describeReading(reading), remedy: "repair the arbiter, or this node's access to it" };
+  }
+
   #pass(): number {
     this.#errorCount = 0;
-    this.#passedMs = this.#dependencies.environment.clock.monotonicMs();
+    this.#passedMs = this.shared.clock.monotonicMs();
     this.#writeFailure = undefined;
     this.#writes.pass();
     return INTERVAL_MS;

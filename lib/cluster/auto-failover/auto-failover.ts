@@ -13,7 +13,6 @@
  *
  * The control loop calls `sample`, which never waits, and the control tasks, which wait for the arbiter.
  */
-import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
@@ -22,45 +21,32 @@ import { TICK_MS, endOfPauseMs } from '../../env/time/ticks.ts';
 import type { Check } from '../../protocol/check-document.ts';
 import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
 import type { AutoFailoverFacts, AutoFailoverTask, FailoverPolicy } from '../failover-policy.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { EpochChanges } from '../epochs/epoch-changes.ts';
 import { EpochClaims } from '../epochs/epoch-claims.ts';
-import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
-import type { Fencing } from '../following/fencing.ts';
-import type { Following } from '../following/following.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerState } from '../peers/peer-state.ts';
-import type { MemberList } from '../membership/member-list.ts';
 import { ArbiterCalls } from '../record/arbiter-calls.ts';
-import type { FailoverFile } from '../record/failover-file.ts';
 import { type FailoverReport, isSuccessor } from '../record/failover-report.ts';
 import { HEALTH_FAULTS, type HealthFault } from '../record/fitness.ts';
 import { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading } from '../record/reading.ts';
 import { LeaderRecordRegister } from '../record/leader-record-register.ts';
-import type { EarlyMark } from '../replication/early-mark.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
-import type { Role } from '../role.ts';
-import type { LeasedReadsApi } from '../read-leases/leased-reads-api.ts';
 import { ruleAsserter } from '../takeover-rules.ts';
 import { ArbiterCheck } from './arbiter-check.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
-import { DiskWatch, type DiskWatchDependencies } from './disk-watch.ts';
+import { DiskWatch } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
+import { failureAmong } from './failover-obstacles.ts';
+import type { FailoverInputs, FailoverState } from './failover-state.ts';
 import { Resignation, SUCCEED_ROUTE } from './resignation.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
 import { MemberReports } from './member-reports.ts';
 import { MissingReports } from './missing-reports.ts';
-import { failureAmong } from './obstacle-remedies.ts';
 import { switchPause } from './pause-switch.ts';
 import { Objector } from './proof/objector.ts';
 import { PrimaryRestart } from './proof/primary-restart.ts';
 import { leaveStopNote } from './proof/stop-note.ts';
-import { Proof, type ProofDependencies } from './proof/proof.ts';
+import { type ProofState, Proof } from './proof/proof.ts';
 import { LeaderRecordKeeper } from './leader-record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
 import { untilSuccessor } from './successor-wait.ts';
@@ -71,45 +57,21 @@ import { WriteStall } from './write-stall.ts';
 /** A stopping primary keeps a stalled holder, so its writes wait for that holder as long as for any replica. */
 const STOP_ALLOWANCE_MS = LIMITS.ackTimeoutMs;
 
-export interface AutoFailoverDependencies {
-  readonly arbiter: Arbiter;
-  readonly file: FailoverFile;
-  readonly node: ClusterOptions;
-  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy' | 'path'>;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly role: Pick<Role, 'changes' | 'apply' | 'fail'>;
-  readonly generation: CurrentGeneration;
-  readonly upstream: UpstreamLink;
-  readonly earlyMark: EarlyMark;
-  readonly step: Pick<LeasedReadsApi, 'isSure' | 'untilSure'>;
-  readonly facts: NodeFacts;
-  readonly fencing: Fencing;
-  readonly following: Following;
-  readonly epochs: EpochChanges;
-  readonly coordinator: PromotionCoordinator;
-  readonly dropMember: (nodeId: string) => Promise<void>;
-  readonly writeProbe: DiskWatchDependencies['writeProbe'];
-  readonly hasArchive: boolean;
-  readonly isArchiveAhead: ProofDependencies['isArchiveAhead'];
-}
-
 export class AutoFailover implements FailoverPolicy {
   readonly holders: AwaitedHolders;
   readonly claims: EpochClaims;
-  readonly #proof: Proof;
   readonly #restart: PrimaryRestart;
   readonly #objector: Objector;
   readonly #resignation: Resignation;
   readonly #arbiterCheck: ArbiterCheck;
   readonly #witnessCheck: WitnessCheck;
   readonly news = new Broadcast();
-  readonly #dependencies: AutoFailoverDependencies & SharedComponents;
+  readonly #shared: ProofState;
   readonly #keeper: LeaderRecordKeeper;
   readonly #takeover: Takeover;
   readonly #monitor: FailoverMonitor;
   readonly #readiness: LastingFailure;
   readonly #disk: DiskWatch;
-  readonly #stall: WriteStall;
   readonly #missingReports: MissingReports;
   readonly #stopping = new AbortController();
   readonly #saveFailure: LogOnce;
@@ -117,72 +79,39 @@ export class AutoFailover implements FailoverPolicy {
   /** True from the first step of a stop on. The role's state is `stopping` only after the resignation. */
   #isToldToStop = false;
 
-  constructor(given: AutoFailoverDependencies) {
-    const { arbiter, node, facts, generation, role } = given;
-    const { environment, logger } = node;
-    const { clock } = environment;
-    const calls = new ArbiterCalls(clock, this.#stopping.signal);
-    const basics = {
-      ...given,
-      environment,
-      logger,
-      clock,
-      calls,
-      assertRule: ruleAsserter(role),
-      arbiterUrl: arbiter.url,
-      stopping: this.#stopping.signal,
-      isToldToStop: () => this.#isToldToStop,
-    };
-    this.#disk = new DiskWatch(given);
-    this.#stall = new WriteStall(clock, () =>
-      this.#isToldToStop ? Math.max(calls.allowanceMs, STOP_ALLOWANCE_MS) : calls.allowanceMs,
-    );
-    this.#missingReports = new MissingReports(clock, (nodeId) => this.#askForReport(nodeId));
-    const register = new LeaderRecordRegister(basics);
-    this.holders = new AwaitedHolders({
-      // A primary that can't lead, or may not, is silent, so that a holder can replace it.
-      isMuted: () => this.#isGivingUp || facts.ended !== undefined || isResuming(facts.state),
-      isFixed: () => register.isUnavailable,
-      assertRule: basics.assertRule,
-    });
-    const sources = {
-      ...basics,
-      register,
-      probe: new ProbeEntry(basics),
-      reports: new MemberReports(basics),
-    };
-    const proof = new Proof(sources);
-    const dependencies = { ...sources, awaited: this.holders, proof };
-    const keeper = new LeaderRecordKeeper(dependencies);
-    const takeover = new Takeover(dependencies);
-    const claims = new EpochClaims({
-      ...dependencies,
+  constructor(inputs: FailoverInputs) {
+    const shared = this.#addSharedParts(inputs);
+    const { clock, logger, generation, role, proof } = shared;
+    const keeper = new LeaderRecordKeeper(shared);
+    const takeover = new Takeover(shared);
+    this.#shared = shared;
+    this.holders = shared.awaited;
+    this.claims = new EpochClaims({
+      ...shared,
       takeover,
       keeper,
       doubtOf: (peers) => (proof.attempt(peers).kind === 'proven' ? undefined : proof.reason),
     });
-    this.#dependencies = dependencies;
     this.#keeper = keeper;
-    this.claims = claims;
-    this.#proof = proof;
-    this.#restart = new PrimaryRestart({ ...dependencies, keeper });
-    this.#objector = new Objector(dependencies);
-    this.#resignation = new Resignation({ ...dependencies, claims });
     this.#takeover = takeover;
-    this.#arbiterCheck = new ArbiterCheck(dependencies);
-    this.#witnessCheck = new WitnessCheck(dependencies);
+    this.#disk = new DiskWatch(shared);
+    this.#missingReports = new MissingReports(clock, (nodeId) => this.#askForReport(nodeId));
+    this.#restart = new PrimaryRestart({ ...shared, keeper });
+    this.#objector = new Objector(shared);
+    this.#resignation = new Resignation(shared);
+    this.#arbiterCheck = new ArbiterCheck(shared);
+    this.#witnessCheck = new WitnessCheck(shared);
     this.#readiness = new LastingFailure({
       name: 'failover',
       clock,
       failure: () => failureAmong(this.status().obstacles),
     });
     this.#monitor = new FailoverMonitor({
-      ...dependencies,
+      ...shared,
       successorId: () => this.#resignation.successorId,
       arbiterCheck: this.#arbiterCheck,
       keeper,
       takeover,
-      stall: this.#stall,
       fault: () => this.#fault,
     });
     this.#saveFailure = new LogOnce(logger, 'the state of automatic failover could not be saved');
@@ -194,6 +123,34 @@ export class AutoFailover implements FailoverPolicy {
       this.#reportToPrimary();
       this.news.fire();
     });
+  }
+
+  #addSharedParts(inputs: FailoverInputs): ProofState {
+    const { clock, facts, role } = inputs;
+    const stopping = this.#stopping.signal;
+    const calls = new ArbiterCalls(clock, stopping);
+    const register = new LeaderRecordRegister({ ...inputs, calls });
+    const assertRule = ruleAsserter(role);
+    const state: FailoverState = {
+      ...inputs,
+      calls,
+      register,
+      probe: new ProbeEntry({ ...inputs, calls }),
+      reports: new MemberReports(inputs),
+      awaited: new AwaitedHolders({
+        // A primary that can't lead, or may not, is silent, so that a holder can replace it.
+        isMuted: () => this.#isGivingUp || facts.ended !== undefined || isResuming(facts.state),
+        isFixed: () => register.isUnavailable,
+        assertRule,
+      }),
+      stall: new WriteStall(clock, () =>
+        this.#isToldToStop ? Math.max(calls.allowanceMs, STOP_ALLOWANCE_MS) : calls.allowanceMs,
+      ),
+      assertRule,
+      isToldToStop: () => this.#isToldToStop,
+      stopping,
+    };
+    return { ...state, proof: new Proof(state) };
   }
 
   // ——— start and stop ———
@@ -208,18 +165,7 @@ export class AutoFailover implements FailoverPolicy {
 
   untilSuccessor(waitMsMax: number): Promise<void> {
     this.#isToldToStop = true;
-    const { node, arbiter } = this.#dependencies;
-    const { environment, logger } = node;
-    const successorId = (): string | undefined => this.#resignation.successorId;
-    const dependencies = {
-      ...this.#dependencies,
-      clock: environment.clock,
-      logger,
-      arbiterUrl: arbiter.url,
-      successorId,
-      stall: this.#stall,
-    };
-    return untilSuccessor(dependencies, waitMsMax);
+    return untilSuccessor({ ...this.#shared, successorId: () => this.#resignation.successorId }, waitMsMax);
   }
 
   resign(timeoutMs: number): Promise<void> {
@@ -228,10 +174,10 @@ export class AutoFailover implements FailoverPolicy {
   }
 
   async stop(): Promise<void> {
-    const { node, facts } = this.#dependencies;
+    const { facts, proof } = this.#shared;
     this.#stopping.abort(new Error('this node is stopping'));
-    if (facts.state !== 'stopping' || !this.#proof.isProven) return;
-    await leaveStopNote({ ...this.#dependencies, clock: node.environment.clock, logger: node.logger });
+    if (facts.state !== 'stopping' || !proof.isProven) return;
+    await leaveStopNote(this.#shared);
   }
 
   // ——— what other components ask ———
@@ -245,7 +191,7 @@ export class AutoFailover implements FailoverPolicy {
   }
 
   report(): FailoverReport {
-    const { arbiter, node, facts, register, file } = this.#dependencies;
+    const { arbiter, node, facts, register, file, stall, proof, upstream } = this.#shared;
     const { slowShare, freeBytes } = this.#disk;
     return {
       arbiter: arbiter.url,
@@ -253,19 +199,19 @@ export class AutoFailover implements FailoverPolicy {
       record: register.known,
       pause: file.savedPause,
       mayTakeOver: this.#takeover.isAble,
-      isStuck: commitsWrites(facts.state) && (this.#isGivingUp || this.#stall.reason !== undefined),
-      isProven: this.#proof.isProven,
+      isStuck: commitsWrites(facts.state) && (this.#isGivingUp || stall.reason !== undefined),
+      isProven: proof.isProven,
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
       fitness: { ailment: this.#fault ?? null, slowShare, freeBytes },
       isWriteRefused: this.#arbiterCheck.writeFailure !== undefined,
-      streamsFrom: this.#dependencies.upstream.streamsFrom,
+      streamsFrom: upstream.streamsFrom,
     };
   }
 
   /** A crash can leave the replica with more log than the primary, so it must be able to take over. */
   mayStreamEarly(nodeId: string): boolean {
-    const { node, facts, file, reports, earlyMark } = this.#dependencies;
-    if (node.streamEarly === false || facts.state !== 'primary' || !this.#proof.isProven) return false;
+    const { node, facts, file, reports, proof, earlyMark } = this.#shared;
+    if (node.streamEarly === false || facts.state !== 'primary' || !proof.isProven) return false;
     // A file system that copies on write needs new space even for a block that the log has allocated.
     if (this.#disk.isSpaceLow) return false;
     const couldTakeOver =
@@ -275,7 +221,8 @@ export class AutoFailover implements FailoverPolicy {
 
   /** Says why this node can't do the work of a primary, or is undefined if it is fit. */
   get #fault(): HealthFault | undefined {
-    const lacksArbiter = this.#stall.reason !== undefined && this.#dependencies.register.isUnavailable;
+    const { stall, register } = this.#shared;
+    const lacksArbiter = stall.reason !== undefined && register.isUnavailable;
     return this.#disk.fault ?? (lacksArbiter ? 'no-arbiter' : undefined);
   }
 
@@ -285,14 +232,14 @@ export class AutoFailover implements FailoverPolicy {
   }
 
   notePeer(peer: PeerState): void {
-    this.#dependencies.reports.note(peer);
-    this.#proof.sample();
+    this.#shared.reports.note(peer);
+    this.#shared.proof.sample();
     this.#saveInBackground();
-    if (commitsWrites(this.#dependencies.facts.state)) this.#wake();
+    if (commitsWrites(this.#shared.facts.state)) this.#wake();
   }
 
   get stallReason(): string | undefined {
-    return this.#stall.reason;
+    return this.#shared.stall.reason;
   }
 
   servePeer(path: string, request: TransportRequest): Promise<TransportResponse> | undefined {
@@ -300,20 +247,20 @@ export class AutoFailover implements FailoverPolicy {
   }
 
   setPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
-    return switchPause(this.#dependencies, isPaused);
+    return switchPause(this.#shared, isPaused);
   }
 
   // ——— gathering facts ———
 
   get facts(): AutoFailoverFacts {
-    const { isProven, isInStartupCheck } = this.#proof;
+    const { isProven, isInStartupCheck } = this.#shared.proof;
     return { isProven, isInStartupCheck, fault: this.#fault };
   }
 
   sample(): number {
-    const { register } = this.#dependencies;
+    const { register, proof } = this.#shared;
     this.#disk.sample();
-    this.#proof.sample();
+    proof.sample();
     const replicas = this.#replicas();
     this.#sampleStall(replicas);
     this.#missingReports.sample(replicas);
@@ -328,21 +275,21 @@ export class AutoFailover implements FailoverPolicy {
   }
 
   #replicas(): readonly ReplicaFacts[] {
-    return commitsWrites(this.#dependencies.facts.state) ? surveyReplicas(this.#dependencies) : [];
+    return commitsWrites(this.#shared.facts.state) ? surveyReplicas(this.#shared) : [];
   }
 
   #sampleStall(replicas: readonly ReplicaFacts[]): void {
-    const { generation } = this.#dependencies;
-    this.#stall.sample(replicas, () => this.#stallCause());
-    if (this.#stall.reason !== undefined) generation.releaseWaiters('outcome-unknown', this.#stall.reason);
+    const { generation, stall } = this.#shared;
+    stall.sample(replicas, () => this.#stallCause());
+    if (stall.reason !== undefined) generation.releaseWaiters('outcome-unknown', stall.reason);
   }
 
   #stallCause(): string {
-    const { reading, swapFailure } = this.#dependencies.register;
+    const { reading, swapFailure } = this.#shared.register;
     if (this.#isGivingUp) return HEALTH_FAULTS[this.#disk.fault ?? 'disk-full'];
     if (reading.kind !== 'current') return describeReading(reading);
     return (
-      this.#proof.reason ??
+      this.#shared.proof.reason ??
       this.#keeper.waitReason ??
       `the arbiter stores nothing: ${swapFailure ?? 'no answer yet'}`
     );
@@ -350,8 +297,8 @@ export class AutoFailover implements FailoverPolicy {
 
   /** A member exchanges states with the primary once a second. That is how it announces its arbiter. */
   #reportToPrimary(): void {
-    const { node, facts, members, upstream, coordinator } = this.#dependencies;
-    const nowMs = node.environment.clock.monotonicMs();
+    const { clock, facts, members, upstream, coordinator } = this.#shared;
+    const nowMs = clock.monotonicMs();
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
     if (!isMember || !upstream.isFollowingPrimary || facts.upstreamUrl === null) {
       this.#reportDueMs = 0;
@@ -363,14 +310,14 @@ export class AutoFailover implements FailoverPolicy {
 
   /** `PromotionCoordinator` already polls the members that do not stream. */
   #askForReport(nodeId: string): void {
-    const { facts, members, coordinator } = this.#dependencies;
+    const { facts, members, coordinator } = this.#shared;
     const member = members.all.find((each) => each.nodeId === nodeId);
     if (member !== undefined && facts.isStreamingTo(nodeId)) void coordinator.peers.askStates([member.url]);
   }
 
   /** A full disk is tried again at the next tick. Any other failure of the disk ends the node. */
   #saveInBackground(): void {
-    const { file, facts } = this.#dependencies;
+    const { file, facts } = this.#shared;
     if (file.isSaved || isEnding(facts.state)) return;
     file.save().then(
       () => this.#saveFailure.end(),
@@ -379,7 +326,7 @@ export class AutoFailover implements FailoverPolicy {
   }
 
   #wake(): void {
-    this.#proof.sample();
+    this.#shared.proof.sample();
     this.#takeover.sample();
     this.news.fire();
   }
@@ -397,9 +344,9 @@ export class AutoFailover implements FailoverPolicy {
       case 'prove':
         return this.#restart.prove();
       case 'challenge':
-        return this.#proof.challenge();
+        return this.#shared.proof.challenge();
       case 'check-archive':
-        return this.#proof.checkArchive();
+        return this.#shared.proof.checkArchive();
       case 'check-arbiter':
         return this.#arbiterCheck.tryWrite();
       case 'check-witness':
@@ -418,11 +365,4 @@ export class AutoFailover implements FailoverPolicy {
     await this.#keeper.dropReplacedMembers();
     return TICK_MS;
   }
-}
-
-/** The components that `AutoFailover` creates for its other components. */
-interface SharedComponents {
-  readonly awaited: AwaitedHolders;
-  readonly register: LeaderRecordRegister;
-  readonly reports: MemberReports;
 }

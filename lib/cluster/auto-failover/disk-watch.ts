@@ -9,11 +9,9 @@
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { WriteProbe } from '../../storage/write-probe.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
+import { Component } from '../component.ts';
 import { type HealthFault, LOW_SPACE_BYTES, SLOW_SHARE_MIN } from '../record/fitness.ts';
+import type { FailoverState } from './failover-state.ts';
 
 const SLOW_WINDOW_SAMPLES = 10_000 / TICK_MS;
 const FREE_SPACE_INTERVAL_MS = 2_000;
@@ -22,16 +20,8 @@ const FULL_AFTER_MS = 2_500;
 /** While the disk has little room, a refusal counts for this long although smaller writes succeed. */
 const REFUSAL_WITH_LOW_SPACE_MS = 30_000;
 
-export interface DiskWatchDependencies {
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverAfterMs'>;
-  readonly directory: Pick<DataDirectory, 'path'>;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'hasPendingWrites'>;
-  readonly writeProbe: Pick<WriteProbe, 'write'>;
-}
-
-export class DiskWatch {
-  readonly #dependencies: DiskWatchDependencies;
-  readonly #failure: LogOnce;
+export class DiskWatch extends Component<FailoverState> {
+  readonly #failure = new LogOnce(this.shared.logger, 'the disk could not be tested');
   /** The time that the samples so far stand for. All other times in this class are on this scale. */
   #nowMs = 0;
   /** The commit that is under way, with the times at which it and its append were first seen. */
@@ -46,16 +36,11 @@ export class DiskWatch {
   #freeBytes: number | null = null;
   #freeSpaceDueMs = 0;
 
-  constructor(dependencies: DiskWatchDependencies) {
-    this.#dependencies = dependencies;
-    this.#failure = new LogOnce(dependencies.node.logger, 'the disk could not be tested');
-  }
-
   get fault(): HealthFault | undefined {
     if (this.isHung) return 'disk-hung';
     if (this.#isFull) return 'disk-full';
-    if (this.#dependencies.generation.engine?.tableHealth.needsCopy === true) return 'table-damaged';
-    if (this.#dependencies.generation.engine?.isLockedOut === true) return 'table-locked';
+    if (this.shared.generation.engine?.tableHealth.needsCopy === true) return 'table-damaged';
+    if (this.shared.generation.engine?.isLockedOut === true) return 'table-locked';
     return this.slowShare >= SLOW_SHARE_MIN ? 'disk-slow' : undefined;
   }
 
@@ -63,7 +48,7 @@ export class DiskWatch {
     if (this.#commit === undefined) return false;
     const probedMs = Math.min(this.#sinceMs(this.#commit.seenMs), this.#sinceMs(this.#probeMs));
     const waitedMs = Math.max(this.#sinceMs(this.#commit.writingMs), probedMs);
-    return waitedMs >= (this.#dependencies.node.failoverAfterMs ?? LIMITS.failoverAfterMs);
+    return waitedMs >= (this.shared.node.failoverAfterMs ?? LIMITS.failoverAfterMs);
   }
 
   get slowShare(): number {
@@ -89,7 +74,7 @@ export class DiskWatch {
 
   /** Returns true if the commit that was under way at the last sample has still not finished. */
   #sampleCommit(): boolean {
-    const { engine, hasPendingWrites } = this.#dependencies.generation;
+    const { engine, hasPendingWrites } = this.shared.generation;
     const previous = this.#commit;
     if (engine === undefined || !hasPendingWrites) {
       this.#commit = undefined;
@@ -102,7 +87,7 @@ export class DiskWatch {
   }
 
   #sampleRefusals(): void {
-    const { engine } = this.#dependencies.generation;
+    const { engine } = this.shared.generation;
     const count = engine?.diskFullCount ?? 0;
     const endLsn = engine?.wal.end.lsn ?? 0;
     const refusals = this.#refusals;
@@ -130,15 +115,15 @@ export class DiskWatch {
 
   async #probe(): Promise<void> {
     this.#probeMs = this.#nowMs;
-    await this.#dependencies.writeProbe.write().catch((error: unknown) => this.#failure.note(error));
+    await this.shared.writeProbe.write().catch((error: unknown) => this.#failure.note(error));
     this.#probeMs = undefined;
   }
 
   async #measureFreeSpace(): Promise<void> {
-    const { node, directory } = this.#dependencies;
+    const { environment, directory } = this.shared;
     this.#freeSpaceDueMs = Number.POSITIVE_INFINITY;
     try {
-      this.#freeBytes = await node.environment.disk.freeBytes(directory.path);
+      this.#freeBytes = await environment.disk.freeBytes(directory.path);
     } catch (error) {
       this.#freeBytes = null;
       this.#failure.note(error);

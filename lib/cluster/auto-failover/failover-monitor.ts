@@ -2,12 +2,9 @@
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { type FailoverStatus, NO_FAILOVER } from '../../protocol/failover-document.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
-import type { FailoverFile } from '../record/failover-file.ts';
+import { Component } from '../component.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { HEALTH_FAULTS, type HealthFault } from '../record/fitness.ts';
-import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { ArbiterCheck } from './arbiter-check.ts';
 import {
@@ -16,55 +13,41 @@ import {
   findObstacles,
   type ObstacleFacts,
 } from './failover-obstacles.ts';
-import type { Proof } from './proof/proof.ts';
 import type { LeaderRecordKeeper } from './leader-record-keeper.ts';
-import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
+import type { ProofState } from './proof/proof.ts';
+import { surveyReplicas } from './replica-survey.ts';
 import type { Takeover } from './takeover.ts';
-import type { WriteStall } from './write-stall.ts';
 
 /** A change is logged once it has lasted this long, so that each step of a start or a failover is not. */
 const LASTING_MS = 3_000;
 
-export interface FailoverMonitorDependencies extends ReplicaSurveyDependencies {
-  readonly arbiterUrl: string;
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverPriority'>;
+interface FailoverMonitorDependencies extends ProofState {
   readonly successorId: () => string | undefined;
-  readonly facts: NodeFacts;
-  readonly file: FailoverFile;
-  readonly register: LeaderRecordRegister;
   readonly arbiterCheck: Pick<ArbiterCheck, 'writeFailure' | 'passedMs'>;
   readonly keeper: Pick<LeaderRecordKeeper, 'waitReason'>;
   readonly takeover: Pick<Takeover, 'barrier'>;
-  readonly proof: Pick<Proof, 'isProven' | 'reason'>;
   readonly fault: () => HealthFault | undefined;
-  readonly stall: Pick<WriteStall, 'reason'>;
 }
 
-export class FailoverMonitor {
-  readonly #dependencies: FailoverMonitorDependencies;
+export class FailoverMonitor extends Component<FailoverMonitorDependencies> {
   /** The kinds of the current obstacles, and the time since which they have been the same. */
   #seen: { readonly kinds: string; readonly sinceMs: number } | undefined;
   #loggedKinds: string | undefined;
-  readonly #faultLog: LogOnce;
-
-  constructor(dependencies: FailoverMonitorDependencies) {
-    this.#dependencies = dependencies;
-    this.#faultLog = new LogOnce(dependencies.node.logger, 'this node is sick');
-  }
+  readonly #faultLog = new LogOnce(this.shared.logger, 'this node is sick');
 
   status(): FailoverStatus {
-    const { arbiterUrl, file, register, arbiterCheck } = this.#dependencies;
+    const { arbiter, file, register, arbiterCheck } = this.shared;
     const { reading, known } = register;
     const view = this.#view();
     // A replica never repeats a failed swap once its primary is back, so only a probe write can show that the
     // arbiter has recovered.
     const sinceMs = view.role === 'replica' ? arbiterCheck.passedMs : Number.NEGATIVE_INFINITY;
     const swapFailure = register.swapFailureSince(sinceMs) ?? arbiterCheck.writeFailure;
-    const fault = this.#dependencies.fault();
-    const successorId = this.#dependencies.successorId();
+    const fault = this.shared.fault();
+    const successorId = this.shared.successorId();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
     return {
-      arbiter: arbiterUrl,
+      arbiter: arbiter.url,
       isPossible: obstacles.length === 0,
       obstacles,
       isPaused: file.pause.isPaused,
@@ -80,10 +63,10 @@ export class FailoverMonitor {
   }
 
   logChange(): void {
-    const { environment, logger } = this.#dependencies.node;
+    const { clock, logger } = this.shared;
     // A node does not read the leader record before it has data, and so has nothing to say about it.
-    if (this.#dependencies.facts.clusterId === null) return;
-    const nowMs = environment.clock.monotonicMs();
+    if (this.shared.facts.clusterId === null) return;
+    const nowMs = clock.monotonicMs();
     const { obstacles, sickness } = this.status();
     if (sickness === undefined) this.#faultLog.end();
     else this.#faultLog.note(sickness.reason);
@@ -99,7 +82,7 @@ export class FailoverMonitor {
   }
 
   #view(): ObstacleFacts['view'] {
-    const { facts, proof } = this.#dependencies;
+    const { facts, proof } = this.shared;
     if (facts.state !== 'proving' && !commitsWrites(facts.state)) return this.#replicaView();
     if (proof.isProven) return this.#primaryView();
     const reason = `the primary has restarted, and can't rule out yet that its disk is a clone or was rolled back`;
@@ -107,8 +90,8 @@ export class FailoverMonitor {
   }
 
   #primaryView(): PrimaryView {
-    const { facts, keeper, stall } = this.#dependencies;
-    const replicas = surveyReplicas(this.#dependencies);
+    const { facts, keeper, stall } = this.shared;
+    const replicas = surveyReplicas(this.shared);
     return {
       role: 'primary',
       replicas,
@@ -122,7 +105,7 @@ export class FailoverMonitor {
   }
 
   #replicaView(): ReplicaView {
-    const { node, facts, register, reports, takeover, proof } = this.#dependencies;
+    const { node, facts, register, reports, takeover, proof } = this.shared;
     const { known } = register;
     return {
       role: 'replica',

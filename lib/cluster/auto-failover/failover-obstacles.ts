@@ -1,5 +1,6 @@
 /** Tells an operator why no node could take over now. This module is pure. */
-import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import type { CheckFailure } from '../../protocol/check-document.ts';
+import type { FailoverObstacle, FailoverStatus } from '../../protocol/failover-document.ts';
 import { namesOf } from '../membership/member-list.ts';
 import type { LeaderRecord } from '../record/leader-record.ts';
 import { isSuccessor } from '../record/failover-report.ts';
@@ -145,4 +146,19 @@ function obstacleOnReplica(view: ReplicaView, record: LeaderRecord, pause: Pause
   return view.isProven
     ? undefined
     : { kind: 'no-successor', reason: 'this node has not been in step since it started' };
+}
+
+const REMEDIES: Readonly<Record<FailoverObstacle, string>> = {
+  paused: 'run shiplog failover resume',
+  'arbiter-unfit': 'choose another arbiter',
+  'arbiter-down': "repair the arbiter, or the nodes' access to it",
+  'arbiter-differs': 'give all nodes the same arbiter',
+  'no-record': 'start all members with this arbiter',
+  'record-refused': 'start all members, and give each cluster a key of its own in the arbiter',
+  'no-successor': 'start a replica that may take over, or let it catch up',
+};
+
+/** Returns the first obstacle as the failure of the check `failover`. */
+export function failureAmong([first]: readonly Obstacle[]): CheckFailure | undefined {
+  return first && { cause: first.reason, remedy: REMEDIES[first.kind] };
 }

@@ -10,44 +10,20 @@
  */
 import { COMMANDS } from '../../base/installation.ts';
 import { commandLine } from '../../env/observe/command-line.ts';
-import type { Logger } from '../../env/observe/logger.ts';
-import type { Clock } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { RoleChange } from '../epochs/change-lock.ts';
+import { Component } from '../component.ts';
 import { describeRollback } from '../epochs/claim-plan.ts';
-import type { Fencing } from '../following/fencing.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
-import type { FailoverFile } from '../record/failover-file.ts';
 import { type LeaderRecord, isNewer, lacksPosition } from '../record/leader-record.ts';
 import { type VersionedReading, describeReading, hasVersion } from '../record/reading.ts';
-import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../record/leader-record-register.ts';
+import { IDLE_INTERVAL_MS } from '../record/leader-record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
-import type { AssertRule } from '../takeover-rules.ts';
 import { assertHolderSwap } from './assert-swap.ts';
 import { type HolderFacts, planHolders, replicasToAwait } from './holder-plan.ts';
-import type { Proof } from './proof/proof.ts';
-import { type ReplicaSurveyDependencies, nameOf, surveyReplicas } from './replica-survey.ts';
+import type { ProofState } from './proof/proof.ts';
+import { nameOf, surveyReplicas } from './replica-survey.ts';
 
 /** A rollback that loses only this much may go unnoticed. A shorter interval costs more writes of the arbiter. */
 const POSITION_INTERVAL_MS = 10_000;
-
-export interface LeaderRecordKeeperDependencies extends ReplicaSurveyDependencies {
-  readonly clock: Clock;
-  readonly assertRule: AssertRule;
-  readonly logger: Logger;
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  readonly facts: NodeFacts;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
-  readonly file: FailoverFile;
-  readonly register: LeaderRecordRegister;
-  readonly proof: Pick<Proof, 'accept' | 'isProven'>;
-  readonly fencing: Pick<Fencing, 'fence'>;
-  readonly coordinator: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
-  readonly dropMember: (nodeId: string) => Promise<void>;
-  readonly isToldToStop: () => boolean;
-}
 
 type Knowledge =
   /** This node's own `record` is in force, and no other swap of this node can take effect. */
@@ -55,15 +31,10 @@ type Knowledge =
   /** A swap on `version` may take effect. After a restart, the version is undefined until the first swap. */
   | { readonly kind: 'doubt'; readonly version?: string | null };
 
-export class LeaderRecordKeeper {
-  readonly #dependencies: LeaderRecordKeeperDependencies;
+export class LeaderRecordKeeper extends Component<ProofState> {
   #knowledge: Knowledge = { kind: 'doubt' };
   #waitReason: string | undefined;
   #positionDueMs = Number.NEGATIVE_INFINITY;
-
-  constructor(dependencies: LeaderRecordKeeperDependencies) {
-    this.#dependencies = dependencies;
-  }
 
   /** Says why the primary may not make a swap that the leader record needs. */
   get waitReason(): string | undefined {
@@ -75,7 +46,7 @@ export class LeaderRecordKeeper {
    */
   isCertainHolder(nodeId: string): boolean {
     const knowledge = this.#knowledge;
-    const isCurrent = this.#dependencies.register.reading.kind === 'current';
+    const isCurrent = this.shared.register.reading.kind === 'current';
     return isCurrent && knowledge.kind === 'certain' && knowledge.record.holders.includes(nodeId);
   }
 
@@ -85,7 +56,7 @@ export class LeaderRecordKeeper {
    * @returns true if a record binds this node.
    */
   resumeTerm(): boolean {
-    const { directory, facts, members, file, register, awaited } = this.#dependencies;
+    const { directory, facts, members, file, register, awaited } = this.shared;
     const { known } = register;
     if (directory.identity.role !== 'primary' || known === null) return false;
     // A disk that was rolled back may lack its binding. Only a forced epoch is ahead of the leader record.
@@ -103,7 +74,7 @@ export class LeaderRecordKeeper {
    *   The primary then waits for no holder until it has written a record.
    */
   async beginTerm(record: LeaderRecord | null): Promise<void> {
-    const { file, awaited, proof } = this.#dependencies;
+    const { file, awaited, proof } = this.shared;
     proof.accept();
     this.#knowledge = record === null ? { kind: 'doubt' } : { kind: 'certain', record };
     this.#waitReason = undefined;
@@ -114,7 +85,7 @@ export class LeaderRecordKeeper {
 
   /** Brings the leader record up to date, with at most one swap. Returns true if it has stored a new record. */
   async keep(): Promise<boolean> {
-    const { register, file, proof, assertRule } = this.#dependencies;
+    const { register, file, proof, assertRule } = this.shared;
     assertRule('proof', proof.isProven || !this.#isInCharge);
     if (register.reading.kind === 'down' && this.#isUrgent) await register.read();
     if (!this.#isInCharge) return false;
@@ -130,11 +101,11 @@ export class LeaderRecordKeeper {
       reading,
       known,
       pause: file.pause,
-      replicas: surveyReplicas(this.#dependencies),
+      replicas: surveyReplicas(this.shared),
       isInDoubt: this.#knowledge.kind === 'doubt',
-      isCopy: file.isCopiedSinceBinding(this.#dependencies.directory.identity),
+      isCopy: file.isCopiedSinceBinding(this.shared.directory.identity),
       formerArbiter: file.formerArbiter,
-      isToldToStop: this.#dependencies.isToldToStop(),
+      isToldToStop: this.shared.isToldToStop(),
     };
     const plan = planHolders(facts);
     if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);
@@ -146,7 +117,7 @@ export class LeaderRecordKeeper {
 
   /** The position is one that all holders have, so it never keeps one of them from taking over. */
   async #advancePosition(reading: VersionedReading, epoch: EpochRef): Promise<void> {
-    const { clock, facts, generation, register } = this.#dependencies;
+    const { clock, facts, generation, register } = this.shared;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#positionDueMs || reading.kind !== 'current') return;
     const lsn = Math.min(this.#endLsn, generation.downstream?.leases.holdersLsn ?? -1);
@@ -162,9 +133,9 @@ export class LeaderRecordKeeper {
    * one. If the old disk returns, it is no holder, so it can't take over.
    */
   async dropReplacedMembers(): Promise<void> {
-    const { logger, dropMember } = this.#dependencies;
+    const { logger, dropMember } = this.shared;
     if (!this.#isInCharge || this.#knowledge.kind !== 'certain') return;
-    const replaced = surveyReplicas(this.#dependencies).find(
+    const replaced = surveyReplicas(this.shared).find(
       ({ isReplaced, isAwaited }) => isReplaced && !isAwaited,
     );
     if (replaced === undefined) return;
@@ -177,7 +148,7 @@ export class LeaderRecordKeeper {
 
   /** A primary leaves the leader record alone while it promotes itself, and while its disk hangs. */
   get #isInCharge(): boolean {
-    const { facts, coordinator, awaited } = this.#dependencies;
+    const { facts, coordinator, awaited } = this.shared;
     return commitsWrites(facts.state) && coordinator.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
   }
 
@@ -186,7 +157,7 @@ export class LeaderRecordKeeper {
    * back.
    */
   get #isUrgent(): boolean {
-    return surveyReplicas(this.#dependencies).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
+    return surveyReplicas(this.shared).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
   }
 
   /**
@@ -195,7 +166,7 @@ export class LeaderRecordKeeper {
    */
   stepDownIfReplaced(): boolean {
     const epoch = this.#epoch!;
-    const { register, members, fencing, coordinator } = this.#dependencies;
+    const { register, members, fencing, coordinator } = this.shared;
     const { known, reading } = register;
     if (reading.kind === 'foreign' && reading.isReplacement) {
       fencing.fence('conflict', describeReading(reading));
@@ -216,7 +187,7 @@ export class LeaderRecordKeeper {
   }
 
   #stepDownIfRolledBack(epoch: EpochRef): boolean {
-    const { register, facts, fencing, coordinator } = this.#dependencies;
+    const { register, facts, fencing, coordinator } = this.shared;
     const record = register.lastRead;
     // A record of an earlier epoch does not bind a primary that was promoted by force.
     if (record?.epoch.id !== epoch.id) return false;
@@ -233,12 +204,12 @@ export class LeaderRecordKeeper {
 
   /** A replica that was sent a group early stays a holder until this node has synced that group too. */
   #dropsHolderAhead(keptIds: readonly string[]): boolean {
-    const followers = this.#dependencies.generation.downstream?.followers.all ?? [];
+    const followers = this.shared.generation.downstream?.followers.all ?? [];
     return followers.some(({ nodeId, sentLsn }) => sentLsn > this.#endLsn && !keptIds.includes(nodeId));
   }
 
   #resolveDoubt(epoch: EpochRef): void {
-    const { reading } = this.#dependencies.register;
+    const { reading } = this.shared.register;
     const knowledge = this.#knowledge;
     if (knowledge.kind !== 'doubt' || knowledge.version === undefined || reading.kind !== 'current') return;
     const hasMoved = reading.version !== knowledge.version;
@@ -246,17 +217,17 @@ export class LeaderRecordKeeper {
   }
 
   #updateAwaited(): void {
-    const { register, file } = this.#dependencies;
+    const { register, file } = this.shared;
     if (this.#knowledge.kind !== 'certain') return;
     // The binding must be on disk before the leader record names a replica, or a restart would not wait for
     // it.
     const mayGrow = register.reading.kind === 'current' && file.isBindingSaved;
-    this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#dependencies), mayGrow));
+    this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.shared), mayGrow));
   }
 
   /** Within a term, only this method changes for whom writes wait. */
   #waitFor(ids: readonly string[]): void {
-    const { facts, awaited, assertRule } = this.#dependencies;
+    const { facts, awaited, assertRule } = this.shared;
     const knowledge = this.#knowledge;
     const releasedIds = awaited.ids?.filter((id) => id !== facts.nodeId && !ids.includes(id)) ?? [];
     const namedIds = knowledge.kind === 'certain' ? replicasOf(knowledge.record) : [];
@@ -270,7 +241,7 @@ export class LeaderRecordKeeper {
   async #swap(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
     const doubt = { kind: 'doubt', version: judged.version } as const;
     this.#knowledge = doubt;
-    const record = await this.#dependencies.register.swap(judged, epoch, replicas);
+    const record = await this.shared.register.swap(judged, epoch, replicas);
     // A new term may have begun during the swap. Its knowledge must stay.
     if (record === undefined || this.#knowledge !== doubt) return false;
     this.#adopt(record);
@@ -281,7 +252,7 @@ export class LeaderRecordKeeper {
    * Takes a leader record of this node as certain. This releases the writes that waited for a removed holder.
    */
   #adopt(record: LeaderRecord): void {
-    const { logger, members, file } = this.#dependencies;
+    const { logger, members, file } = this.shared;
     this.#knowledge = { kind: 'certain', record };
     file.setBinding({ copiedMs: this.#copiedMs });
     this.#waitFor(replicasOf(record));
@@ -293,15 +264,15 @@ export class LeaderRecordKeeper {
   }
 
   get #epoch(): EpochRef | undefined {
-    return this.#dependencies.generation.engine?.history.current;
+    return this.shared.generation.engine?.history.current;
   }
 
   get #endLsn(): number {
-    return this.#dependencies.generation.engine?.wal.end.lsn ?? Number.POSITIVE_INFINITY;
+    return this.shared.generation.engine?.wal.end.lsn ?? Number.POSITIVE_INFINITY;
   }
 
   get #copiedMs(): number | null {
-    return this.#dependencies.directory.identity.copiedMs ?? null;
+    return this.shared.directory.identity.copiedMs ?? null;
   }
 }
 

@@ -2,12 +2,12 @@
  * Keeps the latest report of each member. Reports also spread the leader record and the pause, so that a node
  * learns of them without the arbiter.
  */
+import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../env/time/clock.ts';
 import { isWithinReach } from '../../protocol/epoch-history.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
+import { Component } from '../component.ts';
+import type { NodeControls } from '../node-controls.ts';
 import type { PeerState } from '../peers/peer-state.ts';
-import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
 
@@ -16,11 +16,8 @@ import type { FailoverReport } from '../record/failover-report.ts';
  */
 const FRESH_MS = 4 * LIMITS.heartbeatIntervalMs;
 
-export interface MemberReportsOptions {
-  readonly arbiterUrl: string;
-  readonly clock: Clock;
-  readonly facts: Pick<NodeFacts, 'clusterId'>;
-  readonly members: Pick<MemberList, 'all'>;
+interface MemberReportsDependencies extends NodeControls {
+  readonly arbiter: Arbiter;
   readonly file: FailoverFile;
 }
 
@@ -30,17 +27,12 @@ interface Entry {
   readonly receivedMs: number;
 }
 
-export class MemberReports {
-  readonly #options: MemberReportsOptions;
+export class MemberReports extends Component<MemberReportsDependencies> {
   readonly #entries = new Map<string, Entry>();
-
-  constructor(options: MemberReportsOptions) {
-    this.#options = options;
-  }
 
   /** Takes the report out of a state that a peer has sent or answered. Only members count. */
   note({ nodeId, clusterId, failover: report }: PeerState): void {
-    const { arbiterUrl, clock, facts, members, file } = this.#options;
+    const { arbiter, clock, facts, members, file } = this.shared;
     const memberIds = new Set(members.all.map((member) => member.nodeId));
     if (clusterId !== facts.clusterId || !memberIds.has(nodeId)) return;
     for (const id of this.#entries.keys()) if (!memberIds.has(id)) this.#entries.delete(id);
@@ -51,7 +43,7 @@ export class MemberReports {
     const { record } = report;
     const known = file.recordOf(clusterId);
     if (
-      report.arbiter === arbiterUrl &&
+      report.arbiter === arbiter.url &&
       record?.clusterId === clusterId &&
       isWithinReach(record.sequence, known?.sequence ?? 0) &&
       isWithinReach(record.epoch.number, known?.epoch.number ?? 0) &&
@@ -64,7 +56,7 @@ export class MemberReports {
   /** Returns the member's report if it is recent, whichever arbiter it names. */
   recent(nodeId: string): FailoverReport | undefined {
     const entry = this.#entries.get(nodeId);
-    const nowMs = this.#options.clock.monotonicMs();
+    const nowMs = this.shared.clock.monotonicMs();
     return entry !== undefined && nowMs - entry.receivedMs < FRESH_MS ? entry.report : undefined;
   }
 
@@ -76,6 +68,6 @@ export class MemberReports {
   /** Returns true if the member's last state, however old, named another arbiter or none. */
   differs(nodeId: string): boolean {
     const entry = this.#entries.get(nodeId);
-    return entry !== undefined && entry.report?.arbiter !== this.#options.arbiterUrl;
+    return entry !== undefined && entry.report?.arbiter !== this.shared.arbiter.url;
   }
 }

@@ -2,34 +2,17 @@
 import { LIMITS } from '../../base/limits.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerState } from '../peers/peer-state.ts';
-import type { Member, MemberList } from '../membership/member-list.ts';
-import type { FailoverFile } from '../record/failover-file.ts';
+import type { Member } from '../membership/member-list.ts';
 import { type Pause, isLaterPause } from '../record/pause.ts';
-import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
+import type { FailoverState } from './failover-state.ts';
 
 const ASK_AGAIN_MS = 100;
 /** A member that this node can't reach still learns of the change from its next report to the primary. */
 const SPREAD_TIMEOUT_MS = 2 * LIMITS.heartbeatIntervalMs;
 
-export interface PauseSwitchDependencies {
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
-  readonly facts: Pick<NodeFacts, 'nodeId'>;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly coordinator: Pick<PromotionCoordinator, 'peers'>;
-  readonly file: FailoverFile;
-  readonly register: LeaderRecordRegister;
-}
-
-export async function switchPause(
-  dependencies: PauseSwitchDependencies,
-  isPaused: boolean,
-): Promise<FailoverPauseOutcome> {
-  const { node, facts, members, coordinator, file, register } = dependencies;
-  const { clock } = node.environment;
+export async function switchPause(shared: FailoverState, isPaused: boolean): Promise<FailoverPauseOutcome> {
+  const { clock, logger, facts, members, coordinator, file, register } = shared;
   const ask = (asked: readonly Member[]): Promise<ReadonlyMap<string, PeerState>> =>
     coordinator.peers.askStates(asked.map(({ url }) => url));
   let unreached = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId);
@@ -39,7 +22,7 @@ export async function switchPause(
   if (file.pause.isPaused !== isPaused) file.notePause({ isPaused, count: file.pause.count + 1 });
   const { pause } = file;
   await file.save();
-  node.logger.info(`an operator has ${isPaused ? 'paused' : 'resumed'} automatic failover`);
+  logger.info(`an operator has ${isPaused ? 'paused' : 'resumed'} automatic failover`);
 
   const isRecorded = (): boolean => register.known === null || !isLaterPause(pause, register.known.pause);
   for (const endMs = clock.monotonicMs() + SPREAD_TIMEOUT_MS; clock.monotonicMs() < endMs;) {

@@ -1,22 +1,11 @@
 /** Gathers what the primary knows about its replicas, for `holder-plan` and for the status. */
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { AwaitedHolders } from './awaited-holders.ts';
+import type { FailoverState } from './failover-state.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
-import type { MemberReports } from './member-reports.ts';
-
-export interface ReplicaSurveyDependencies {
-  readonly facts: Pick<NodeFacts, 'nodeId' | 'isStreamingTo'>;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly generation: Pick<CurrentGeneration, 'downstream'>;
-  readonly awaited: AwaitedHolders;
-  readonly reports: MemberReports;
-}
 
 /** Lists the other members, and the awaited replicas that are no longer members. */
-export function surveyReplicas(dependencies: ReplicaSurveyDependencies): readonly ReplicaFacts[] {
-  const { facts, members, generation, awaited, reports } = dependencies;
+export function surveyReplicas(shared: FailoverState): readonly ReplicaFacts[] {
+  const { facts, members, generation, awaited, reports } = shared;
   const { downstream } = generation;
   const ids = new Set([...members.all.map(({ nodeId }) => nodeId), ...(awaited.ids ?? [])]);
   ids.delete(facts.nodeId);

@@ -10,18 +10,15 @@ import { sleep } from '../../env/time/clock.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { PromoteEvent } from '../../protocol/promotion-document.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
+import { Component } from '../component.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../peers/peer-calls.ts';
-import { Promotion, type PromotionDependencies } from '../promotion/promotion.ts';
+import { Promotion } from '../promotion/promotion.ts';
 import type { Member } from '../membership/member-list.ts';
-import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { HEALTH_FAULTS, type HealthFault, isClearlyFit } from '../record/fitness.ts';
-import type { LeasedReadsApi } from '../read-leases/leased-reads-api.ts';
-import type { AssertRule } from '../takeover-rules.ts';
+import type { FailoverState } from './failover-state.ts';
 import { type ResignationFacts, planResignation } from './resignation-plan.ts';
-import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
+import { surveyReplicas } from './replica-survey.ts';
 
 /** The primary asks a holder on this route to promote itself by a switchover. */
 export const SUCCEED_ROUTE = '/peer/succeed';
@@ -41,24 +38,10 @@ const COOLDOWN_MS = 180_000;
 /** A primary that can't end its epoch is silent for `failoverAfterMs` and this much more. */
 const TAKEOVER_MS = 6_000;
 
-export interface ResignationDependencies extends ReplicaSurveyDependencies, PromotionDependencies {
-  readonly assertRule: AssertRule;
-  readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
-  readonly facts: NodeFacts;
-  readonly step: Pick<LeasedReadsApi, 'untilSure'>;
-  readonly file: Pick<FailoverFile, 'pause'>;
-}
-
-export class Resignation {
-  readonly #dependencies: ResignationDependencies;
-  readonly #failure: LogOnce;
+export class Resignation extends Component<FailoverState> {
+  readonly #failure = new LogOnce(this.shared.logger, 'the handover did not succeed');
   #cooldownEndMs = Number.NEGATIVE_INFINITY;
   #silence: { readonly epochId: string | null; readonly endMs: number } | undefined;
-
-  constructor(dependencies: ResignationDependencies) {
-    this.#dependencies = dependencies;
-    this.#failure = new LogOnce(dependencies.logger, 'the handover did not succeed');
-  }
 
   /** True while this primary sends no sign of life, so that its successor takes over. */
   get isSilent(): boolean {
@@ -66,7 +49,7 @@ export class Resignation {
     return (
       silence !== undefined &&
       this.#nowMs() < silence.endMs &&
-      silence.epochId === this.#dependencies.facts.term.lastEpochId
+      silence.epochId === this.shared.facts.term.lastEpochId
     );
   }
 
@@ -77,7 +60,7 @@ export class Resignation {
 
   /** Gives the successor at most `timeoutMs` to take over. Never rejects. */
   async beforeStop(timeoutMs: number): Promise<void> {
-    const { logger, step } = this.#dependencies;
+    const { logger, step } = this.shared;
     const successor = this.#choose('stop');
     if (successor === undefined) return;
     logger.info('handing over before the stop', { successor: successor.name });
@@ -92,7 +75,7 @@ export class Resignation {
 
   /** Resigns if a holder is clearly fitter. Returns the time until the next call is due. */
   async becauseOf(fault: HealthFault): Promise<number> {
-    const { node, logger, facts } = this.#dependencies;
+    const { node, logger, facts } = this.shared;
     // The roles can't swap back and forth over this fault, because a node with a damaged table is no successor.
     if (fault === 'table-damaged') this.#cooldownEndMs = Number.NEGATIVE_INFINITY;
     const successor = this.#choose('sickness');
@@ -117,7 +100,7 @@ export class Resignation {
    * @throws ShiplogError `disk-full` if the switchover has failed for want of space, else `promotion-refused`.
    */
   async serve(request: TransportRequest): Promise<TransportResponse> {
-    const { node, facts } = this.#dependencies;
+    const { node, facts } = this.shared;
     const { clusterId, nodeId, cause } = await readPeerCall(request);
     const report = facts.peerState().failover;
     const isAble = isSuccessor(report) && (cause !== 'sickness' || isClearlyFit(report?.fitness));
@@ -130,7 +113,7 @@ export class Resignation {
     if (cause === 'sickness') this.#beginCooldown();
     const events: PromoteEvent[] = [];
     await new Promotion(
-      this.#dependencies,
+      { ...this.shared, claims: this.shared.getPolicy().claims },
       { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
       (event) => events.push(event),
     ).run();
@@ -141,15 +124,15 @@ export class Resignation {
 
   #choose(
     cause: ResignationFacts['cause'],
-    { isPaused }: Pick<ResignationFacts, 'isPaused'> = this.#dependencies.file.pause,
+    { isPaused }: Pick<ResignationFacts, 'isPaused'> = this.shared.file.pause,
   ): Member | undefined {
-    const { facts, members, assertRule } = this.#dependencies;
+    const { facts, members, assertRule } = this.shared;
     if (facts.state !== 'primary') return undefined;
     const chosen = planResignation({
       cause,
       isPaused,
       isCoolingDown: this.#nowMs() < this.#cooldownEndMs,
-      replicas: surveyReplicas(this.#dependencies).map((replica) => ({
+      replicas: surveyReplicas(this.shared).map((replica) => ({
         ...replica,
         confirmedLsn: facts.confirmedLsn(replica.nodeId) ?? 0,
       })),
@@ -161,7 +144,7 @@ export class Resignation {
   }
 
   async #askWithRetries(successor: Member, timeoutMs: number): Promise<void> {
-    const { environment, facts } = this.#dependencies;
+    const { clock, facts } = this.shared;
     const endMs = this.#nowMs() + timeoutMs;
     for (let attempt = 1; ; attempt += 1) {
       try {
@@ -169,7 +152,7 @@ export class Resignation {
       } catch (error) {
         const mayRetry = attempt < STOP_ATTEMPTS_MAX && this.#nowMs() + TICK_MS < endMs;
         if (!mayRetry || !isShiplogError(error, 'promotion-refused')) throw error;
-        await sleep(environment.clock, TICK_MS);
+        await sleep(clock, TICK_MS);
         // If another node has taken over meanwhile, a further request would take the role from that node.
         if (facts.state !== 'primary') throw error;
       }
@@ -177,7 +160,7 @@ export class Resignation {
   }
 
   async #ask({ nodeId, url }: Member, cause: ResignationFacts['cause'], timeoutMs: number): Promise<void> {
-    const { environment, facts } = this.#dependencies;
+    const { environment, facts } = this.shared;
     const content = { clusterId: facts.clusterId, nodeId, cause };
     await new PeerCalls(environment).ask(url, SUCCEED_ROUTE, content, timeoutMs);
   }
@@ -187,6 +170,6 @@ export class Resignation {
   }
 
   #nowMs(): number {
-    return this.#dependencies.environment.clock.monotonicMs();
+    return this.shared.clock.monotonicMs();
   }
 }

@@ -2,28 +2,15 @@
  * Keeps a primary that is told to stop at work until a replica can take over. A replica that has just started
  * is not a holder yet, so if the primary left at once, writes would fail until it is back.
  */
-import { type Clock, sleep } from '../../env/time/clock.ts';
-import type { Logger } from '../../env/observe/logger.ts';
+import { sleep } from '../../env/time/clock.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
 import { namesOf } from '../membership/member-list.ts';
-import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
-import type { FailoverFile } from '../record/failover-file.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
-import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
+import type { FailoverState } from './failover-state.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
-import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
+import { surveyReplicas } from './replica-survey.ts';
 import { mayBecomeSuccessor } from './resignation-plan.ts';
-import type { WriteStall } from './write-stall.ts';
 
-export interface SuccessorWaitDependencies extends ReplicaSurveyDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly arbiterUrl: string;
-  readonly facts: NodeFacts;
-  readonly coordinator: Pick<PromotionCoordinator, 'peers'>;
-  readonly file: Pick<FailoverFile, 'pause'>;
-  readonly register: Pick<LeaderRecordRegister, 'reading' | 'swapFailure'>;
-  readonly stall: Pick<WriteStall, 'reason'>;
+interface SuccessorWaitDependencies extends FailoverState {
   /** Returns the id of the node that the primary would hand over to now. */
   readonly successorId: () => string | undefined;
 }
@@ -32,15 +19,12 @@ export interface SuccessorWaitDependencies extends ReplicaSurveyDependencies {
  * Resolves when a holder can take over, when no replica is on its way to that, or after `waitMsMax`. A
  * replica that is down delays the stop only by the timeout of one request for its state.
  */
-export async function untilSuccessor(
-  dependencies: SuccessorWaitDependencies,
-  waitMsMax: number,
-): Promise<void> {
-  const { clock, logger } = dependencies;
+export async function untilSuccessor(shared: SuccessorWaitDependencies, waitMsMax: number): Promise<void> {
+  const { clock, logger } = shared;
   const endMs = clock.monotonicMs() + waitMsMax;
   let isLogged = false;
-  while (needsSuccessor(dependencies)) {
-    const replicas = await findCandidates(dependencies);
+  while (needsSuccessor(shared)) {
+    const replicas = await findCandidates(shared);
     if (replicas === undefined) return;
     if (clock.monotonicMs() >= endMs) {
       logger.warn('no replica has caught up in time, so writes may fail until this node is back', {
@@ -67,12 +51,12 @@ function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitDep
  * Returns the names of the members that may become the successor, or undefined if there is none. The primary
  * asks them, because a node that has just started may not have connected yet.
  */
-async function findCandidates(dependencies: SuccessorWaitDependencies): Promise<string | undefined> {
-  const { facts, members, coordinator, arbiterUrl, stall } = dependencies;
+async function findCandidates(shared: SuccessorWaitDependencies): Promise<string | undefined> {
+  const { facts, members, coordinator, arbiter, stall } = shared;
   // A holder that keeps all writes from succeeding is not worth more waiting. It can take over after the stop.
   const blocksWrites = ({ isAwaited, isGone }: ReplicaFacts): boolean =>
     isAwaited && isGone && stall.reason !== undefined;
-  const replicas = surveyReplicas(dependencies).filter(
+  const replicas = surveyReplicas(shared).filter(
     (replica) => !replica.neverTakesOver && !blocksWrites(replica),
   );
   const asked = members.all.filter(({ nodeId }) => replicas.some((replica) => replica.nodeId === nodeId));
@@ -80,7 +64,7 @@ async function findCandidates(dependencies: SuccessorWaitDependencies): Promise<
   const candidates = replicas.filter(({ nodeId }) => {
     const peer = states.get(nodeId);
     // A replica that works through a backlog may answer late, but its stream shows that it is running.
-    return peer === undefined ? facts.isStreamingTo(nodeId) : mayBecomeSuccessor(peer, arbiterUrl);
+    return peer === undefined ? facts.isStreamingTo(nodeId) : mayBecomeSuccessor(peer, arbiter.url);
   });
   return candidates.length === 0 ? undefined : namesOf(candidates);
 }

@@ -14,28 +14,20 @@ import { formatPosition } from '../../protocol/position.ts';
 import { backoffMs } from '../../env/time/backoff.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
+import { Component } from '../component.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/stated-level.ts';
-import type { StreamRole } from '../membership/replica-role.ts';
 import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import { OWN_FORMAT_HEADERS, type SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
-import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
+import type { Current, Generation } from '../../storage/directory/data-directory.ts';
 import type { TaskStatus } from '../../protocol/status-document.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
+import type { NodeState } from '../node-state.ts';
 import { type SnapshotFailure, snapshotFailureOf } from './snapshot-failure.ts';
 import { StoredStream } from './stored-stream.ts';
 
-export interface BootstrapOptions {
-  readonly node: ClusterOptions;
-  readonly directory: DataDirectory;
-  /**
-   * Returns the URL of the node to download from (the "upstream"). Each attempt calls this function again,
-   * because the primary may change.
-   */
-  readonly upstreamUrl: () => string;
+interface BootstrapDependencies extends NodeState {
   /** Describes the node's existing data, if any. A snapshot that lacks this data is refused. */
   readonly own: OwnData | undefined;
-  readonly replicaRole: StreamRole;
 }
 
 /** Describes the data that a node had before it closed its storage engine to download a snapshot. */
@@ -64,20 +56,14 @@ export interface OwnData {
 /** Each snapshot that was downloaded in vain doubles the pause. */
 const BACKOFF = { firstMs: 1_000, maxMs: 5 * 60_000 };
 
-export class Bootstrap {
-  readonly #options: BootstrapOptions;
+export class Bootstrap extends Component<BootstrapDependencies> {
   readonly #stopping = new AbortController();
   #download: SnapshotDownload | undefined;
   #stored: StoredStream | undefined;
   #running: Promise<unknown> = Promise.resolve();
   #failure: SnapshotFailure | undefined;
   #downloadCount = 0;
-  readonly #failureLog: LogOnce;
-
-  constructor(options: BootstrapOptions) {
-    this.#options = options;
-    this.#failureLog = new LogOnce(options.node.logger, 'can not fetch a snapshot; trying again');
-  }
+  readonly #failureLog = new LogOnce(this.shared.logger, 'can not fetch a snapshot; trying again');
 
   get tasks(): readonly TaskStatus[] {
     const progress = this.#download?.progress;
@@ -106,7 +92,7 @@ export class Bootstrap {
   }
 
   async #tryUntilDone(): Promise<Current | undefined> {
-    const { environment } = this.#options.node;
+    const { environment, clock } = this.shared;
     while (!this.#stopping.signal.aborted) {
       const countBefore = this.#downloadCount;
       try {
@@ -120,29 +106,28 @@ export class Bootstrap {
         if (!isShiplogError(error, 'timeout')) this.#noteFailure(messageOf(error), error);
         const doublings = this.#downloadCount > countBefore ? countBefore : 0;
         const pauseMs = backoffMs(BACKOFF, doublings, environment.random);
-        await sleep(environment.clock, pauseMs, this.#stopping.signal).catch(() => {});
+        await sleep(clock, pauseMs, this.#stopping.signal).catch(() => {});
       }
     }
     return undefined;
   }
 
   #goesBackAfter(error: unknown): boolean {
-    return this.#options.own?.isUsable === true && isShiplogError(error, 'row-damaged');
+    return this.shared.own?.isUsable === true && isShiplogError(error, 'row-damaged');
   }
 
   #noteFailure(reason: string | undefined, cause: unknown): void {
     this.#failure = reason === undefined ? undefined : snapshotFailureOf(reason, cause);
-    if (reason !== undefined) this.#failureLog.note(reason, { upstream: this.#options.upstreamUrl() });
+    if (reason !== undefined) this.#failureLog.note(reason, { upstream: this.shared.upstreamAddress.url! });
   }
 
   async #attempt(): Promise<Current> {
-    const { directory, node } = this.#options;
-    const { environment, logger } = node;
-    const upstreamUrl = this.#options.upstreamUrl();
+    const { node, environment, logger, directory } = this.shared;
+    const upstreamUrl = this.shared.upstreamAddress.url!;
     const generation = await directory.newGeneration();
     const attempt = new AbortController();
     const signal = AbortSignal.any([attempt.signal, this.#stopping.signal]);
-    const { own } = this.#options;
+    const { own } = this.shared;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
       // The log brings what the snapshot lacks.
@@ -209,8 +194,8 @@ export class Bootstrap {
     { clusterId, lsn, chain, epoch }: SnapshotDescription,
     attempt: AbortController,
   ): Promise<StoredStream> {
-    const { node, directory, replicaRole } = this.#options;
-    const { disk } = node.environment;
+    const { node, environment, directory, replicaRole } = this.shared;
+    const { disk } = environment;
     // Delete any log from a previous download attempt. This attempt's snapshot may be at a different
     // position, so the old log may not start where the snapshot ends.
     await disk.remove(generation.walDirectory);
@@ -245,7 +230,7 @@ export class Bootstrap {
    * can run before the download takes up disk space.
    */
   #refuseOtherCluster(clusterId: string, upstreamUrl: string): void {
-    const { own } = this.#options;
+    const { own } = this.shared;
     if (own === undefined || own.clusterId === clusterId) return;
     throw new ShiplogError(
       'other-cluster',
@@ -261,7 +246,7 @@ export class Bootstrap {
     snapshot: { readonly clusterId: string; readonly lsn: number; readonly history: EpochHistory },
     upstreamUrl: string,
   ): void {
-    const { own } = this.#options;
+    const { own } = this.shared;
     if (own === undefined) return;
     this.#refuseOtherCluster(snapshot.clusterId, upstreamUrl);
     const endLsn = own.salvagedAfterLsn ?? own.end.lsn;
@@ -288,7 +273,7 @@ export class Bootstrap {
    * upstream has lost data, and a retry would not help.
    */
   #refuseOlder({ lsn }: { readonly lsn: number }, last: EpochRef | undefined, upstreamUrl: string): void {
-    const { own } = this.#options;
+    const { own } = this.shared;
     if (own === undefined || own.salvagedAfterLsn === null || lsn >= own.salvagedAfterLsn) return;
     const held = last === undefined ? undefined : own.history.find(last.id);
     if (held === undefined || lsn > (held.lastLsn ?? own.end.lsn)) return;
@@ -300,7 +285,7 @@ export class Bootstrap {
   }
 
   #kept(): readonly string[] {
-    const { directory, own } = this.#options;
+    const { directory, own } = this.shared;
     const current = directory.current;
     if (current === undefined) return [];
     return own?.isKept === true ? [...current.kept, current.generation.name] : current.kept;

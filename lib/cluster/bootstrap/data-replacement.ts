@@ -10,43 +10,27 @@
  * a "salvage file". After a fork, the node then tries a rewind (rewind.ts), which needs no snapshot.
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
-import type { Current, DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { Current } from '../../storage/directory/data-directory.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
+import { Component } from '../component.ts';
 import type { Fencing } from '../following/fencing.ts';
+import type { NodeState } from '../node-state.ts';
 import { fulfilVotes } from '../votes/fulfil-votes.ts';
 import type { PeerState } from '../peers/peer-state.ts';
 import type { ReplacementApi } from '../peers/replacement-api.ts';
-import type { VoteBook } from '../votes/vote-book.ts';
-import type { FullDiskPolicy } from '../full-disk-policy.ts';
-import type { StreamRole } from '../membership/replica-role.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { isEnding } from '../role-machine.ts';
-import type { Role } from '../role.ts';
 import type { SalvageKeeper } from '../salvage/salvage-keeper.ts';
 import { judgeTail } from '../salvage/tail-judge.ts';
-import { Bootstrap, type BootstrapOptions, type OwnData } from './bootstrap.ts';
+import { Bootstrap, type OwnData } from './bootstrap.ts';
 import { Rewind, type RewindPlan } from './rewind.ts';
 import type { SnapshotFailure } from './snapshot-failure.ts';
 
-export interface DataReplacementOptions {
-  readonly node: ClusterOptions;
-  readonly directory: DataDirectory;
-  readonly book: VoteBook;
-  readonly role: Role;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'open' | 'close'>;
-  readonly upstream: Pick<UpstreamLink, 'stop' | 'isFollowingPrimary'>;
-  readonly upstreamAddress: UpstreamAddress;
-  readonly replicaRole: StreamRole;
+interface DataReplacementDependencies extends NodeState {
   readonly fencing: Pick<Fencing, 'diverge' | 'saveFence' | 'setRejoinAllowed'>;
-  readonly fullDisk: FullDiskPolicy;
   readonly salvage: Pick<SalvageKeeper, 'write'>;
 }
 
-export class DataReplacement implements ReplacementApi {
-  readonly #options: DataReplacementOptions;
+export class DataReplacement extends Component<DataReplacementDependencies> implements ReplacementApi {
   /** The download that is running. */
   #download: Bootstrap | Rewind | undefined;
   /** Set if the next replacement should try a rewind before a snapshot. */
@@ -56,10 +40,6 @@ export class DataReplacement implements ReplacementApi {
   #own: OwnData | undefined;
   /** Identifies the primary and the tail for which `maySetAside` last returned false. */
   #refusedQuestion: string | undefined;
-
-  constructor(options: DataReplacementOptions) {
-    this.#options = options;
-  }
 
   /** Describes the data that is being replaced. It is undefined if no replacement is running. */
   get own(): OwnData | undefined {
@@ -84,7 +64,7 @@ export class DataReplacement implements ReplacementApi {
    * @throws if the primary does not answer.
    */
   async maySetAside(forkLsn: number, primary: PeerState): Promise<boolean> {
-    const { node, generation } = this.#options;
+    const { node, generation } = this.shared;
     const engine = generation.engine!;
     // A diverged node asks every second, and the answer takes a pass over its tail.
     const question = `${primary.history.current!.id} ${engine.wal.end.lsn} ${engine.wal.end.chain}`;
@@ -100,7 +80,7 @@ export class DataReplacement implements ReplacementApi {
    * from this node's data, by a rewind or else by a snapshot.
    */
   async setAside(forkLsn: number, primary: PeerState): Promise<void> {
-    const { node, directory, generation, upstream, salvage } = this.#options;
+    const { node, directory, generation, upstream, salvage } = this.shared;
     await upstream.stop();
     const engine = generation.engine!;
     const { tail, isUnacknowledged } = await judgeTail(node, engine, { forkLsn, primary });
@@ -131,10 +111,10 @@ export class DataReplacement implements ReplacementApi {
     forkLsn: number,
     beforeReseed: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
-    const { node, directory, role, generation, salvage } = this.#options;
+    const { logger, directory, role, generation, salvage } = this.shared;
     const engine = generation.engine!;
     const { end } = engine.wal;
-    node.logger.warn(
+    logger.warn(
       "this node's content differs from the primary's: it fetches the primary's data, " +
         'and keeps its old data aside',
       { generation: directory.current!.generation.name, url },
@@ -155,7 +135,7 @@ export class DataReplacement implements ReplacementApi {
   }
 
   async #reseed(url: string, own: OwnData, plan?: RewindPlan): Promise<void> {
-    const { role, upstreamAddress } = this.#options;
+    const { role, upstreamAddress } = this.shared;
     await upstreamAddress.set(url);
     if (role.state !== 'fenced') return;
     this.#own = own;
@@ -170,7 +150,7 @@ export class DataReplacement implements ReplacementApi {
    * @param isKept true to leave the old table and log on disk afterwards.
    */
   async replaceTable({ isKept } = { isKept: true }): Promise<void> {
-    const { node, directory, role, generation, upstream } = this.#options;
+    const { logger, directory, role, generation, upstream } = this.shared;
     // Refuse to replace the table while the primary is unreachable. The node would be stuck waiting for a
     // snapshot, and during that wait it can neither serve reads nor be promoted.
     if (!upstream.isFollowingPrimary) {
@@ -187,7 +167,7 @@ export class DataReplacement implements ReplacementApi {
       throw new ShiplogError('bad-request', `this node is ${role.state} by now`);
     }
     const engine = generation.engine!;
-    node.logger.warn(
+    logger.warn(
       `this node's table is damaged: it fetches the primary's data${isKept ? ', and keeps its old data aside' : ''}`,
       { generation: directory.current!.generation.name },
     );
@@ -207,7 +187,7 @@ export class DataReplacement implements ReplacementApi {
 
   /** Closes the old database and log. Then rewinds them or replaces them, and opens the result. */
   async #run(): Promise<void> {
-    const { directory, book, role, generation, upstream, fencing, fullDisk } = this.#options;
+    const { directory, book, role, generation, upstream, fencing, fullDisk } = this.shared;
     const { engine } = generation;
     const own =
       this.#own ?? (engine === undefined ? unopenedData(directory.current) : ownDataOf(engine, null));
@@ -249,16 +229,16 @@ export class DataReplacement implements ReplacementApi {
 
   /** Returns false if the rewind is not possible, or was stopped. */
   #rewind(plan: RewindPlan): Promise<boolean> {
-    const rewind = new Rewind({ ...this.#downloadOptions, fullDisk: this.#options.fullDisk, plan });
+    const rewind = new Rewind({ ...this.shared, plan });
     this.#download = rewind;
     return rewind.run().finally(() => (this.#download = undefined));
   }
 
   /** Downloads a snapshot into a new generation, and switches to it. Returns false if it was stopped. */
   async #installSnapshot(own: OwnData | undefined): Promise<boolean> {
-    const { directory, fullDisk } = this.#options;
+    const { directory, fullDisk } = this.shared;
     if (this.#isCancelled) return false;
-    const bootstrap = new Bootstrap({ ...this.#downloadOptions, own });
+    const bootstrap = new Bootstrap({ ...this.shared, own });
     this.#download = bootstrap;
     const current = await bootstrap.run().finally(() => (this.#download = undefined));
     if (current === undefined || this.#isCancelled) return false;
@@ -268,23 +248,13 @@ export class DataReplacement implements ReplacementApi {
     return true;
   }
 
-  get #downloadOptions(): Omit<BootstrapOptions, 'own'> {
-    const { node, directory, upstreamAddress, replicaRole } = this.#options;
-    return {
-      node,
-      directory,
-      upstreamUrl: () => upstreamAddress.url!,
-      replicaRole,
-    };
-  }
-
   /** Returns true if the node has left the state `bootstrapping`, for example because it is stopping. */
   get #isCancelled(): boolean {
-    return this.#options.role.state !== 'bootstrapping';
+    return this.shared.role.state !== 'bootstrapping';
   }
 
   async #open(): Promise<void> {
-    await this.#options.generation.open();
+    await this.shared.generation.open();
     this.#own = undefined;
   }
 
@@ -297,7 +267,7 @@ export class DataReplacement implements ReplacementApi {
    * - After any other error, the node enters the state `failed`.
    */
   async #handleFailure(error: unknown): Promise<void> {
-    const { directory, book, role, fencing } = this.#options;
+    const { directory, book, role, fencing } = this.shared;
     const isForeign = isShiplogError(error, 'history-diverged') || isShiplogError(error, 'other-cluster');
     const isRefused = isShiplogError(error, 'row-damaged');
     if (!(isForeign || isRefused) || this.#isCancelled) return this.#failUnlessStopping(error);
@@ -317,7 +287,7 @@ export class DataReplacement implements ReplacementApi {
    * shutdown can interrupt the opening of the data. That is harmless: the next start opens the data again.
    */
   #failUnlessStopping(error: unknown): void {
-    const { role } = this.#options;
+    const { role } = this.shared;
     if (!isEnding(role.state) || !isShiplogError(error, 'stopping')) role.fail(error);
   }
 

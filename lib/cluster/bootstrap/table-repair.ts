@@ -9,51 +9,28 @@
  */
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { loggedKey, loggedMessage } from '../../env/observe/logged-key.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { isDamage } from '../../storage/table/check/table-damage.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { MemberList } from '../membership/member-list.ts';
+import { Component } from '../component.ts';
+import type { Coordination } from '../coordination.ts';
 import { PeerCalls } from '../peers/peer-calls.ts';
-import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
 import { isEnding } from '../role-machine.ts';
-import type { Role } from '../role.ts';
-import type { DataReplacement } from './data-replacement.ts';
 import { type RowsAnswer, askForRows } from './shared-rows.ts';
 
-export interface TableRepairOptions {
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'metrics'>;
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly role: Pick<Role, 'state' | 'fail'>;
-  readonly generation: Pick<CurrentGeneration, 'engine'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
-  readonly replacement: Pick<DataReplacement, 'replaceTable'>;
-  readonly coordinator: Pick<PromotionCoordinator, 'exclusivelySoon'>;
-}
-
-export class TableRepair {
-  readonly #options: TableRepairOptions;
-  readonly #calls: PeerCalls;
+export class TableRepair extends Component<Coordination> {
+  readonly #calls = new PeerCalls(this.shared.environment);
   readonly #watched = new WeakSet<Engine>();
   /** Each peer has its own work, so a silent one holds up no other. */
   readonly #peers = new Map<string, { isBusy: boolean; readonly failure: LogOnce }>();
 
-  constructor(options: TableRepairOptions) {
-    this.#options = options;
-    this.#calls = new PeerCalls(options.node.environment);
-  }
-
   /** Starts the repairs that are due. Call this once a second. */
   attempt(): void {
-    const { node, role, generation } = this.#options;
+    const { clock, role, generation } = this.shared;
     const { engine } = generation;
     if (engine === undefined || !this.#isInUse(engine)) return;
     if (!this.#watched.has(engine)) {
       this.#watched.add(engine);
-      engine.store.damage.found.listen(() => node.environment.clock.defer(() => this.attempt()));
+      engine.store.damage.found.listen(() => clock.defer(() => this.attempt()));
     }
     try {
       engine.tableHealth.recheckRows();
@@ -71,12 +48,12 @@ export class TableRepair {
   }
 
   #isInUse(engine: Engine): boolean {
-    const { role, generation } = this.#options;
+    const { role, generation } = this.shared;
     return generation.engine === engine && !isEnding(role.state) && role.state !== 'bootstrapping';
   }
 
   get #peerUrls(): ReadonlySet<string> {
-    const { directory, members, role, upstreamAddress } = this.#options;
+    const { directory, members, role, upstreamAddress } = this.shared;
     const urls = members.all
       .filter(({ nodeId }) => nodeId !== directory.identity.nodeId)
       .map(({ url }) => url);
@@ -86,7 +63,7 @@ export class TableRepair {
   async #repairFrom(url: string, engine: Engine): Promise<void> {
     const peer = this.#peers.get(url) ?? {
       isBusy: false,
-      failure: new LogOnce(this.#options.node.logger, 'can not repair the table from a peer; trying again'),
+      failure: new LogOnce(this.shared.logger, 'can not repair the table from a peer; trying again'),
     };
     this.#peers.set(url, peer);
     if (peer.isBusy) return;
@@ -102,7 +79,7 @@ export class TableRepair {
 
   /** Returns true if the node has begun to fetch a new copy. */
   async #replaceTable(url: string, engine: Engine): Promise<boolean> {
-    const { node, role, upstreamAddress, replacement, coordinator } = this.#options;
+    const { node, role, upstreamAddress, replacement, coordinator } = this.shared;
     const isDue = (): boolean =>
       this.#isInUse(engine) &&
       engine.tableHealth.needsCopy &&
@@ -122,7 +99,7 @@ export class TableRepair {
 
   /** Asks for one key at a time, because the peer refuses a request that meets a damaged row of its own. */
   async #repairRows(url: string, engine: Engine): Promise<void> {
-    const { logger, metrics } = this.#options.node;
+    const { logger, metrics } = this.shared.node;
     let damage: unknown;
     for (const key of engine.store.damage.keys) {
       try {

@@ -7,50 +7,15 @@ import { sleep } from '../../env/time/clock.ts';
 import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
 import type { EpochBeginKind, Operation } from '../../protocol/operation.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
 import { frameOf } from '../../storage/wal/wal.ts';
-import type { Acknowledgements } from '../../write/acknowledgements.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { FullDiskPolicy } from '../full-disk-policy.ts';
-import type { MemberList } from '../membership/member-list.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { Component } from '../component.ts';
+import type { NodeControls } from '../node-controls.ts';
 import { type RoleState, isEnding } from '../role-machine.ts';
-import type { Role } from '../role.ts';
 import { LEASE_MS } from '../read-leases/step-lease.ts';
-import type { Fencing } from '../following/fencing.ts';
-import type { VoteBook } from '../votes/vote-book.ts';
 
-export interface EpochChangesOptions {
-  readonly node: ClusterOptions;
-  readonly directory: DataDirectory;
-  readonly members: MemberList;
-  readonly book: VoteBook;
-  readonly time: Pick<ClusterTime, 'nowMs'>;
-  readonly role: Role;
-  readonly generation: Pick<
-    CurrentGeneration,
-    'engine' | 'downstream' | 'untilIdle' | 'admitFollowers' | 'releaseWaiters'
-  >;
-  readonly acknowledgements: Acknowledgements;
-  readonly upstream: Pick<UpstreamLink, 'stop'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'url' | 'clear'>;
-  readonly fencing: Pick<Fencing, 'setRejoinAllowed'>;
-  readonly fullDisk: FullDiskPolicy;
-  readonly keepsStep: () => boolean;
-}
-
-export class EpochChanges {
-  readonly #options: EpochChangesOptions;
-
-  constructor(options: EpochChangesOptions) {
-    this.#options = options;
-  }
-
+export class EpochChanges extends Component<NodeControls> {
   get #state(): RoleState {
-    return this.#options.role.state;
+    return this.shared.role.state;
   }
 
   /**
@@ -59,7 +24,7 @@ export class EpochChanges {
    * @throws ShiplogError if the epoch was not ended.
    */
   async endEpoch(targetNodeId: string, nextEpoch: EpochRef): Promise<LogPoint> {
-    const { role, generation, time } = this.#options;
+    const { role, generation, time } = this.shared;
     const { committer, history, wal } = generation.engine!;
     role.apply('handover-begun');
     try {
@@ -90,9 +55,9 @@ export class EpochChanges {
    * waits for. In the state `handing-over`, no replica gets a new long lease that it can use.
    */
   async #outwaitLongLeases(): Promise<void> {
-    const { node, members, generation } = this.#options;
+    const { clock, members, generation } = this.shared;
     const excessMs = (generation.downstream?.leases.leftMsMax ?? LEASE_MS) - LEASE_MS;
-    if (excessMs > 0 && members.all.length > 2) await sleep(node.environment.clock, excessMs);
+    if (excessMs > 0 && members.all.length > 2) await sleep(clock, excessMs);
   }
 
   /**
@@ -100,7 +65,7 @@ export class EpochChanges {
    * confirm this node's waiting writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
-    const { acknowledgements, generation, keepsStep } = this.#options;
+    const { acknowledgements, generation, keepsStep } = this.shared;
     if (!keepsStep()) return;
     // A slow replica must not block the handover. The writes that still wait for it are answered afterwards.
     // With an arbiter, they must fail now: the late replica is a holder, and could take over without them.
@@ -114,7 +79,7 @@ export class EpochChanges {
 
   /** Waits for the epoch-end record that names `epochId` as the next epoch. Rejects if the signal aborts. */
   async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
-    const { wal } = this.#options.generation.engine!;
+    const { wal } = this.shared.generation.engine!;
     while (wal.ended?.nextEpoch.id !== epochId) await wal.durable.reached(wal.end.lsn + 1, signal);
   }
 
@@ -128,7 +93,7 @@ export class EpochChanges {
     acceptedLoss: number | null,
     onWaiting?: (reason: string) => void,
   ): Promise<LogPoint> {
-    const { role, generation, upstream, fullDisk } = this.#options;
+    const { role, generation, upstream, fullDisk } = this.shared;
     await upstream.stop();
     if (this.#state === 'primary') {
       role.apply('handover-begun');
@@ -175,7 +140,7 @@ export class EpochChanges {
         );
       }
       // A node that was already the primary continues in its old epoch.
-      if (this.#state === 'handing-over') this.#options.role.apply('handover-failed');
+      if (this.#state === 'handing-over') this.shared.role.apply('handover-failed');
       throw error;
     }
   }
@@ -186,7 +151,7 @@ export class EpochChanges {
     epoch: EpochRef,
     acceptedLoss: number | null,
   ): Promise<LogPoint> {
-    const { generation, time } = this.#options;
+    const { generation, time } = this.shared;
     const { wal, committer } = generation.engine!;
     const parent = wal.history.current;
     const opening: Operation = {
@@ -206,7 +171,7 @@ export class EpochChanges {
    * between the two steps, the next start calls this method.
    */
   async becomePrimary(epoch: EpochRef): Promise<void> {
-    const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;
+    const { node, directory, members, book, generation, upstreamAddress, fencing } = this.shared;
     const { nodeId } = directory.identity;
     if (upstreamAddress.url !== null) await members.keepUrl(upstreamAddress.url);
     await directory.changeIdentity({ kind: 'promoted', epochId: epoch.id });

@@ -3,13 +3,14 @@
  * primary, only one wins that swap. Only a forced promotion opens an epoch that the record does not name.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
-import { type Clock, sleep } from '../../env/time/clock.ts';
+import { sleep } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
+import { Component } from '../component.ts';
+import type { NodeState } from '../node-state.ts';
 import type { LeaderRecord } from '../record/leader-record.ts';
 import type { ProbeEntry } from '../record/probe-entry.ts';
 import { type VersionedReading, hasVersion } from '../record/reading.ts';
 import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { type ClaimFacts, planClaim, type Swap } from './claim-plan.ts';
 import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerState } from '../peers/peer-state.ts';
@@ -18,10 +19,8 @@ import type { PeerState } from '../peers/peer-state.ts';
 const ATTEMPTS_MAX = 3;
 const SILENCE_POLL_MS = 100;
 
-export interface EpochClaimsDependencies {
-  readonly clock: Clock;
+interface EpochClaimsDependencies extends NodeState {
   readonly facts: Pick<NodeFacts, 'peerState'>;
-  readonly upstream: Pick<UpstreamLink, 'stop' | 'promisedUntilMs'>;
   readonly register: LeaderRecordRegister;
   readonly probe: Pick<ProbeEntry, 'testWrite'>;
   readonly proof: { readonly refutation: string | undefined };
@@ -45,31 +44,25 @@ export interface Claim {
   readonly swap?: Swap | undefined;
 }
 
-export class EpochClaims {
-  readonly #dependencies: EpochClaimsDependencies;
-
-  constructor(dependencies: EpochClaimsDependencies) {
-    this.#dependencies = dependencies;
-  }
-
+export class EpochClaims extends Component<EpochClaimsDependencies> {
   async read(): Promise<Pick<ClaimFacts, 'reading' | 'known'>> {
-    const { register } = this.#dependencies;
+    const { register } = this.shared;
     return { reading: await register.read(), known: register.known };
   }
 
   /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
   get refutation(): string | undefined {
-    return this.#dependencies.proof.refutation;
+    return this.shared.proof.refutation;
   }
 
   /** True if this node has been told to stop, even if it is still busy with its resignation. */
   get isToldToStop(): boolean {
-    return this.#dependencies.isToldToStop();
+    return this.shared.isToldToStop();
   }
 
   /** The number of the latest epoch that a leader record has named. A new epoch needs a higher one. */
   get recordedEpochNumber(): number {
-    return this.#dependencies.register.known?.epoch.number ?? 0;
+    return this.shared.register.known?.epoch.number ?? 0;
   }
 
   /**
@@ -77,7 +70,7 @@ export class EpochClaims {
    * @throws ShiplogError `promotion-refused` if the arbiter takes no write of this node.
    */
   async requireWritable(): Promise<void> {
-    const { register, probe } = this.#dependencies;
+    const { register, probe } = this.shared;
     if (register.known === null) return;
     await probe.testWrite().catch((error: unknown) => {
       throw refusal(
@@ -88,7 +81,7 @@ export class EpochClaims {
 
   /** Resolves when this node could take over from a silent primary. Rejects when the signal aborts. */
   async untilTakeoverIsDue(signal: AbortSignal): Promise<void> {
-    const { clock, takeover } = this.#dependencies;
+    const { clock, takeover } = this.shared;
     do await sleep(clock, SILENCE_POLL_MS, signal);
     while (!takeover.isDue);
   }
@@ -106,7 +99,7 @@ export class EpochClaims {
     isRequested,
     swap,
   }: Claim): Promise<string | undefined> {
-    const { facts, register, keeper, doubtOf } = this.#dependencies;
+    const { facts, register, keeper, doubtOf } = this.shared;
     // A holder vouches for this process under a leader record that the process has read itself.
     if (!isRequested && !register.hasReadRecord) await register.read();
     const doubt = isRequested ? undefined : doubtOf(peers);
@@ -141,13 +134,13 @@ export class EpochClaims {
   }
 
   get #swapFailure(): string {
-    const { register } = this.#dependencies;
+    const { register } = this.shared;
     return `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
   }
 
   /** Swaps on the version that was judged. Returns true if this node has won. */
   async #swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
-    const { register, keeper } = this.#dependencies;
+    const { register, keeper } = this.shared;
     const record = await register.swap(judged, epoch, replicas);
     if (record === undefined) return false;
     await keeper.beginTerm(record);
@@ -159,7 +152,7 @@ export class EpochClaims {
    * A switchover needs no such wait, because the old primary grants no lease once it has ended its epoch.
    */
   async outwaitLeases(): Promise<void> {
-    const { clock, upstream } = this.#dependencies;
+    const { clock, upstream } = this.shared;
     await upstream.stop();
     const leftMs = upstream.promisedUntilMs - clock.monotonicMs();
     if (leftMs > 0) await sleep(clock, leftMs);

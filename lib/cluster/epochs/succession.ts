@@ -8,25 +8,10 @@
  */
 import { isShiplogError } from '../../base/coded-error.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import type { Logger } from '../../env/observe/logger.ts';
 import type { PromoteOptions, PromotionKind } from '../../protocol/promotion-document.ts';
+import type { RoleChanges } from '../role-changes.ts';
 import { commitsWrites } from '../role-machine.ts';
-import type { EpochChanges } from './epoch-changes.ts';
-import type { FailoverPolicy } from '../failover-policy.ts';
 import type { Claim, EpochClaims } from './epoch-claims.ts';
-import type { Fencing } from '../following/fencing.ts';
-import type { Following } from '../following/following.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
-
-export interface SuccessionDependencies {
-  readonly logger: Logger;
-  readonly facts: NodeFacts;
-  readonly fencing: Pick<Fencing, 'untilIdle'>;
-  readonly following: Pick<Following, 'pause'>;
-  readonly epochs: Pick<EpochChanges, 'openEpoch'>;
-  readonly policy: () => Pick<FailoverPolicy, 'claims'>;
-  readonly announce: () => Promise<void>;
-}
 
 /** Describes an epoch that this node wants to open, and on what grounds. */
 export interface Candidacy extends Pick<Claim, 'epoch' | 'peers' | 'swap'> {
@@ -54,15 +39,16 @@ export type SuccessionOutcome =
  *   promotion.
  */
 export async function succeed(
-  dependencies: SuccessionDependencies,
+  shared: RoleChanges,
   candidacy: Candidacy,
+  announce: () => Promise<void>,
 ): Promise<SuccessionOutcome> {
-  const { logger, facts, epochs } = dependencies;
+  const { logger, facts, epochs } = shared;
   const { epoch, consent, lostCount = 0 } = candidacy;
-  const claims = dependencies.policy().claims;
+  const claims = shared.getPolicy().claims;
   let overridden: string | undefined;
   try {
-    if (claims !== undefined) overridden = await claimAndWait(dependencies, claims, candidacy);
+    if (claims !== undefined) overridden = await claimAndWait(shared, claims, candidacy);
   } catch (error) {
     if (isShiplogError(error, 'promotion-refused')) return { kind: 'refused', error };
     throw error;
@@ -84,7 +70,7 @@ export async function succeed(
   const acceptedLoss = typeof consent?.acceptLoss === 'number' ? consent.acceptLoss : null;
   await epochs.openEpoch(kind, epoch, kind === 'forced' ? acceptedLoss : 0, candidacy.onWaiting);
   // The periodic polls reach any member that misses this announcement.
-  void dependencies.announce();
+  void announce();
   return { kind, warnings: [...warnings] };
 }
 
@@ -94,7 +80,7 @@ export async function succeed(
  * @throws ShiplogError `promotion-refused`.
  */
 async function claimAndWait(
-  { facts, following, fencing }: SuccessionDependencies,
+  { facts, following, fencing }: RoleChanges,
   claims: EpochClaims,
   { kind, epoch, peers, swap, consent, isStillAble }: Candidacy,
 ): Promise<string | undefined> {

@@ -6,35 +6,15 @@
  * - Diverged: it waits for an operator.
  */
 import type { ErrorCode } from '../../base/errors.ts';
-import type { Logger } from '../../env/observe/logger.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { Fence } from '../../storage/directory/identity.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { FullDiskPolicy } from '../full-disk-policy.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { Component } from '../component.ts';
+import type { NodeState } from '../node-state.ts';
 import { isEnding } from '../role-machine.ts';
-import type { Role } from '../role.ts';
 
 export type FenceKind = 'superseded' | 'conflict' | 'lost-data';
 
-export interface FencingOptions {
-  readonly logger: Logger;
-  readonly directory: DataDirectory;
-  readonly role: Role;
-  readonly generation: Pick<CurrentGeneration, 'releaseWaiters' | 'untilIdle'>;
-  readonly upstream: Pick<UpstreamLink, 'stop'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
-  readonly fullDisk: FullDiskPolicy;
-}
-
-export class Fencing {
-  readonly #options: FencingOptions;
+export class Fencing extends Component<NodeState> {
   #isRejoinAllowed = false;
-
-  constructor(options: FencingOptions) {
-    this.#options = options;
-  }
 
   /**
    * Stops acknowledging writes and disconnects the followers, before it returns. All code that revokes the
@@ -43,7 +23,7 @@ export class Fencing {
    * The caller needs no lock. Do not fence a node that is stopping or has failed.
    */
   fence(kind: FenceKind, reason: string): void {
-    const { logger, role, generation } = this.#options;
+    const { logger, role, generation } = this.shared;
     if (role.state === 'fenced') return;
     // A superseded node recovers by itself. The other kinds need an operator.
     if (kind === 'superseded') {
@@ -66,12 +46,12 @@ export class Fencing {
 
   /** Resolves when the accepted writes are finished. The log of a fenced node does not grow after that. */
   untilIdle(): Promise<void> {
-    return this.#options.generation.untilIdle();
+    return this.shared.generation.untilIdle();
   }
 
   /** Stops replicating, keeps the data, and waits for an operator. */
   async diverge(cause: string, code?: ErrorCode): Promise<void> {
-    const { logger, role, upstream, upstreamAddress } = this.#options;
+    const { logger, role, upstream, upstreamAddress } = this.shared;
     // The upstream calls itself "this node" in an `other-cluster` error, which would mislead in the local
     // log.
     const reason =
@@ -96,7 +76,7 @@ export class Fencing {
    * be worse: the node would restart without knowing that it is fenced.
    */
   async saveFence(fence: Fence | null): Promise<void> {
-    const { directory, fullDisk } = this.#options;
+    const { directory, fullDisk } = this.shared;
     await fullDisk.trySave('note whether this node is fenced', () =>
       directory.changeIdentity({ kind: 'fence', fence }),
     );

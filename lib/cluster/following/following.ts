@@ -1,50 +1,19 @@
 /** Carries out failover decisions: points this node at a new primary, and pauses or resumes replication. */
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { MemberList } from '../membership/member-list.ts';
-import type { NodeIdChange } from '../node-id-change.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { Component } from '../component.ts';
+import type { NodeControls } from '../node-controls.ts';
 import { commitsWrites, isEnding } from '../role-machine.ts';
-import type { Role } from '../role.ts';
-import type { Fencing } from './fencing.ts';
 import { givesWay } from '../peers/find-clone.ts';
 import { findFork } from '../peers/find-fork.ts';
 import { fulfilVotes } from '../votes/fulfil-votes.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerState } from '../peers/peer-state.ts';
-import type { VoteBook } from '../votes/vote-book.ts';
-import type { ReplacementApi } from '../peers/replacement-api.ts';
 
-export interface FollowingOptions {
-  readonly node: ClusterOptions;
-  readonly directory: DataDirectory;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly book: VoteBook;
-  readonly role: Pick<Role, 'state' | 'apply'>;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'admitFollowers' | 'releaseWaiters'>;
-  readonly upstream: Pick<UpstreamLink, 'stop' | 'restart'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'url' | 'set'>;
-  readonly facts: Pick<NodeFacts, 'peerState'>;
-  readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'setRejoinAllowed'>;
-  readonly idChange: NodeIdChange;
-  readonly replacement: Pick<ReplacementApi, 'replaceDamaged'>;
-}
-
-export class Following {
-  readonly #options: FollowingOptions;
-
-  constructor(options: FollowingOptions) {
-    this.#options = options;
-  }
-
+export class Following extends Component<NodeControls> {
   /**
    * Makes this node a replica of the peer, durably. The peer must have all of this node's log. It is the primary,
    * unless this node is a read replica.
    */
   async follow({ nodeId, url }: PeerState): Promise<void> {
-    const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.#options;
+    const { directory, members, book, role, generation, upstream, upstreamAddress, fencing } = this.shared;
     await upstream.stop();
     await upstreamAddress.set(url);
     // Keep the fence during a snapshot download. If the node restarted before the download ends, it would
@@ -70,7 +39,7 @@ export class Following {
     // A snapshot download may have finished during the awaits above, and opened a new stream.
     await upstream.stop();
     // The old upstream may have sent this node into a bootstrap while the stream was closing.
-    if (this.#options.role.state === 'bootstrapping' || isEnding(role.state)) return;
+    if (this.shared.role.state === 'bootstrapping' || isEnding(role.state)) return;
     role.apply('primary-found');
   }
 
@@ -79,11 +48,11 @@ export class Following {
    * @param isFollowed true if the replicas already follow the clone. This node then always steps down.
    */
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
-    const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;
+    const { environment, directory, role, generation, facts, fencing, idChange, replacement } = this.shared;
     const { wal } = generation.engine!;
     // A node that has just started from a copied directory has written nothing, so the clone has its whole
     // log.
-    const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, node.environment);
+    const forkLsn = directory.isCopy ? wal.end.lsn : await findFork(wal, clone.url, environment);
     if (!isFollowed && !givesWay(facts.peerState(), clone, forkLsn)) return false;
     const reason =
       `${clone.name} (${clone.url}) is the primary with this node's id: ` +
@@ -104,26 +73,26 @@ export class Following {
    * content. The operations after the fork go to a salvage file.
    */
   async replaceDamaged(url: string): Promise<void> {
-    const { node, generation, replacement } = this.#options;
-    await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, node.environment));
+    const { environment, generation, replacement } = this.shared;
+    await replacement.replaceDamaged(url, await findFork(generation.engine!.wal, url, environment));
   }
 
   /** Call this after the upstream has refused a stream. */
   reconnect(): void {
-    const { generation, upstream, upstreamAddress } = this.#options;
+    const { generation, upstream, upstreamAddress } = this.shared;
     if (generation.engine !== undefined) upstream.restart(upstreamAddress.url!, generation.engine);
   }
 
   /** Pauses replication for a vote. Resolves when this node no longer stores or confirms any operation. */
   async pause(): Promise<void> {
-    const { role, upstream } = this.#options;
+    const { role, upstream } = this.shared;
     await upstream.stop();
     if (role.state === 'following' || role.state === 'handed-over') role.apply('promised');
   }
 
   /** Undoes `pause`, after the promotion has been abandoned. */
   resume(): void {
-    const { directory, role, fencing } = this.#options;
+    const { directory, role, fencing } = this.shared;
     if (role.state !== 'promised') return;
     fencing.setRejoinAllowed(false);
     // A primary that has handed over has no upstream. It goes back to waiting for its successor.

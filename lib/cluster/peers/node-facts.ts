@@ -3,37 +3,18 @@ import { LIMITS } from '../../base/limits.ts';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { EpochEndOperation } from '../../protocol/operation.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ReplicaRoleName } from '../../storage/directory/identity.ts';
-import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
+import { Component } from '../component.ts';
+import type { NodeState } from '../node-state.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { MemberList } from '../membership/member-list.ts';
 import type { Follower } from '../membership/follower.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { type RoleState, servesReads } from '../role-machine.ts';
-import type { Role } from '../role.ts';
 import type { FoundingFacts } from './mistaken-founding.ts';
 import type { PeerState } from './peer-state.ts';
 import { type Term, termOf } from './term.ts';
-import type { VoteBook } from '../votes/vote-book.ts';
 import type { ReplacementApi } from './replacement-api.ts';
 
-export interface NodeFactsOptions {
-  readonly node: ClusterOptions & Pick<FoundingFacts, 'isNewCluster'>;
-  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy' | 'current'>;
-  readonly members: Pick<MemberList, 'all' | 'formerUrls'>;
-  readonly book: VoteBook;
-  readonly time: ClusterTime;
-  readonly role: Pick<Role, 'state'>;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
-  readonly upstream: Pick<
-    UpstreamLink,
-    'status' | 'isFollowingPrimary' | 'silentMs' | 'isQuiet' | 'lastInStep'
-  >;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
+interface NodeFactsDependencies extends NodeState {
   readonly replacement: Pick<ReplacementApi, 'own'>;
   readonly defaultAck: () => AckLevel;
   /** Returns undefined if this node has no arbiter. */
@@ -41,54 +22,51 @@ export interface NodeFactsOptions {
   readonly isArchiveContested: () => boolean;
 }
 
-export class NodeFacts {
+export class NodeFacts extends Component<NodeFactsDependencies> {
   /**
    * This node's URL before its last restart, if it has changed. If the data directory is a copy, the original
    * may still be running there.
    */
   readonly formerUrl: string | undefined;
-  readonly #options: NodeFactsOptions;
   readonly #startedMs: number;
   /** The monotonic time at which this process started, if it found no data. */
   readonly #emptyMs: number;
 
-  constructor(options: NodeFactsOptions) {
-    const { node, members } = options;
-    this.#options = options;
-    this.#startedMs = node.environment.clock.wallMs();
-    this.#emptyMs = options.directory.current
-      ? Number.NEGATIVE_INFINITY
-      : node.environment.clock.monotonicMs();
+  constructor(shared: NodeFactsDependencies) {
+    super(shared);
+    const { node, clock, members } = shared;
+    this.#startedMs = clock.wallMs();
+    this.#emptyMs = shared.directory.current ? Number.NEGATIVE_INFINITY : clock.monotonicMs();
     this.formerUrl = members.all.find(
       ({ nodeId, url }) => nodeId === this.nodeId && url !== node.advertiseUrl,
     )?.url;
   }
 
   get nodeId(): string {
-    return this.#options.directory.identity.nodeId;
+    return this.shared.directory.identity.nodeId;
   }
 
   /** True if this primary can't archive in its epoch, because another primary has used the archive. */
   get isArchiveContested(): boolean {
-    return this.#options.isArchiveContested();
+    return this.shared.isArchiveContested();
   }
 
   get state(): RoleState {
-    return this.#options.role.state;
+    return this.shared.role.state;
   }
 
   get clusterId(): string | null {
-    const { replacement, generation } = this.#options;
+    const { replacement, generation } = this.shared;
     return replacement.own?.clusterId ?? generation.engine?.clusterId ?? null;
   }
 
   /** Returns the state that this node reports to its peers. */
   peerState(): PeerState {
-    const { node, directory, members, book, time, generation, upstream, replacement } = this.#options;
+    const { node, directory, members, book, time, generation, upstream, replacement } = this.shared;
     const { engine } = generation;
     const { own } = replacement;
     const copiedMs = directory.isCopy ? this.#startedMs : directory.identity.copiedMs;
-    const failover = this.#options.failoverReport();
+    const failover = this.shared.failoverReport();
     const history = own?.history ?? engine?.history ?? EpochHistory.EMPTY;
     const { lastInStep } = upstream;
     return {
@@ -115,75 +93,75 @@ export class NodeFacts {
   }
 
   get founding(): FoundingFacts {
-    const { node, members } = this.#options;
+    const { node, clock, members } = this.shared;
     return {
       isNewCluster: node.isNewCluster,
-      emptyAgoMs: node.environment.clock.monotonicMs() - this.#emptyMs,
+      emptyAgoMs: clock.monotonicMs() - this.#emptyMs,
       hasHadReplica: members.all.length > 1 || members.formerUrls.length > 0,
     };
   }
 
   /** The URLs at which to look for peers, besides those of the members. */
   get peerUrls(): readonly string[] {
-    const { peers, follow } = this.#options.node;
+    const { peers, follow } = this.shared.node;
     return [...peers, ...[follow, this.formerUrl].filter((url) => url !== undefined)];
   }
 
   get formerMemberUrls(): readonly string[] {
-    return this.#options.members.formerUrls;
+    return this.shared.members.formerUrls;
   }
 
   /** The level of a write without `ack`, by this node's configuration. */
   get defaultAck(): AckLevel {
-    return this.#options.defaultAck();
+    return this.shared.defaultAck();
   }
 
   // ——— the log and the table ———
 
   /** The last record of the log, if that is an epoch-end record. */
   get ended(): EpochEndOperation | undefined {
-    return this.#options.generation.engine?.wal.ended;
+    return this.shared.generation.engine?.wal.ended;
   }
 
   /** The LSN through which a follower may have this node's log. It includes a group that was streamed early. */
   get streamedLsn(): number {
-    return this.#options.generation.engine?.wal.streamedLsn ?? 0;
+    return this.shared.generation.engine?.wal.streamedLsn ?? 0;
   }
 
   get term(): Term {
-    return termOf(this.#options.directory.identity);
+    return termOf(this.shared.directory.identity);
   }
 
   /** Null if this node is not fenced, or only followed another cluster by mistake. */
   get fenceReason(): string | null {
-    const { fence } = this.#options.directory.identity;
+    const { fence } = this.shared.directory.identity;
     return fence === null || fence.isForeign === true ? null : fence.reason;
   }
 
   /** True if this node's log has the same epochs as the primary's, but different content. */
   get isDamaged(): boolean {
-    return this.#options.directory.identity.fence?.isDamage === true;
+    return this.shared.directory.identity.fence?.isDamage === true;
   }
 
   /** Says why this node's table as a whole can't be trusted, if so. */
   get tableDamage(): string | null {
-    return this.#options.generation.engine?.tableHealth.distrust ?? null;
+    return this.shared.generation.engine?.tableHealth.distrust ?? null;
   }
 
   // ——— the upstream ———
 
   get upstreamUrl(): string | null {
-    return this.#options.upstreamAddress.url;
+    return this.shared.upstreamAddress.url;
   }
 
   /** What this node is while it is a replica. A primary counts as a member. */
   get replicaRole(): ReplicaRoleName {
-    return this.#options.directory.identity.replicaRole ?? 'member';
+    return this.shared.directory.identity.replicaRole ?? 'member';
   }
 
   /** True if this replica should look for another upstream. */
   get isUpstreamLost(): boolean {
-    const { status, silentMs } = this.#options.upstream;
+    const { status, silentMs } = this.shared.upstream;
     // A read replica loses nothing by moving, and its reads fail until it has. But an upstream that is
     // connected may only be waiting for a failover.
     const isHurried = this.replicaRole === 'read-replica' && status?.isConnected !== true;
@@ -192,7 +170,7 @@ export class NodeFacts {
 
   /** True if this replica should follow the primary directly, but its upstream has become a replica. */
   get isLeftBehind(): boolean {
-    const path = this.#options.upstream.status?.heartbeat?.path;
+    const path = this.shared.upstream.status?.heartbeat?.path;
     return (
       this.state === 'following' && this.replicaRole === 'member' && path !== undefined && path.length > 1
     );
@@ -200,7 +178,7 @@ export class NodeFacts {
 
   /** The time since the primary's last sign of life, even a relayed one. Infinity without a stream. */
   upstreamSilentMs(): number {
-    return this.#options.upstream.silentMs;
+    return this.shared.upstream.silentMs;
   }
 
   /**
@@ -208,7 +186,7 @@ export class NodeFacts {
    * one is at most a few seconds old.
    */
   isUpstreamQuiet(): boolean {
-    return this.#options.upstream.isQuiet;
+    return this.shared.upstream.isQuiet;
   }
 
   // ——— the followers ———
@@ -218,7 +196,7 @@ export class NodeFacts {
    * binds.
    */
   get recordedIds(): readonly string[] | null {
-    return this.#options.generation.downstream?.leases.recordedIds ?? null;
+    return this.shared.generation.downstream?.leases.recordedIds ?? null;
   }
 
   isStreamingTo(nodeId: string): boolean {
@@ -232,6 +210,6 @@ export class NodeFacts {
   }
 
   #follower(nodeId: string): Follower | undefined {
-    return this.#options.generation.downstream?.followers.all.find((follower) => follower.nodeId === nodeId);
+    return this.shared.generation.downstream?.followers.all.find((follower) => follower.nodeId === nodeId);
   }
 }

@@ -6,21 +6,18 @@
  * addresses, and with tunnels one URL can lead to different nodes from different machines. Even this node's
  * own URL may lead to another node, so that URL is asked too.
  */
-import type { Environment } from '../../env/environment.ts';
-import type { Logger } from '../../env/observe/logger.ts';
-import type { NodeFacts } from './node-facts.ts';
-import type { FailoverPolicy } from '../failover-policy.ts';
-import type { MemberList } from '../membership/member-list.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { TransportError } from '../../env/network/transport.ts';
+import { Component } from '../component.ts';
 import type { Member } from '../membership/member-list.ts';
+import type { NodeControls } from '../node-controls.ts';
 import { commitsWrites } from '../role-machine.ts';
 import { PeerCalls } from './peer-calls.ts';
 import { isSameProcess } from './find-clone.ts';
 import { type PeerState, encodePeerState, parsePeerState } from './peer-state.ts';
-import type { Vote, VoteBook } from '../votes/vote-book.ts';
+import type { Vote } from '../votes/vote-book.ts';
 
 const STATE_TIMEOUT_MS = 1_500;
 /**
@@ -41,22 +38,8 @@ const RIVALS_EVERY = 10;
 /** A peer's state, with the URL at which the peer answered. */
 type Answer = readonly [url: string, state: PeerState];
 
-export interface PeerQuestionsDependencies {
-  readonly environment: Environment;
-  readonly logger: Logger;
-  readonly members: MemberList;
-  readonly book: VoteBook;
-  readonly facts: NodeFacts;
-  /** Is called with each peer's reading of cluster time. */
-  readonly onPeerTime: (timeMs: number, roundTripMs: number) => void;
-  readonly policy: () => Pick<FailoverPolicy, 'notePeer'>;
-}
-
-export class PeerQuestions {
-  readonly #dependencies: PeerQuestionsDependencies;
-  readonly #facts: NodeFacts;
-  readonly #book: VoteBook;
-  readonly #calls: PeerCalls;
+export class PeerQuestions extends Component<NodeControls> {
+  readonly #calls = new PeerCalls(this.shared.environment);
   /** Is called when another process answers with this node's id. */
   onOwnId: (answer: PeerState) => void = () => {};
   #roundsAsPrimary = 0;
@@ -64,13 +47,6 @@ export class PeerQuestions {
   #silentUrls: Set<string> | undefined;
   readonly #refusingUrls = new Set<string>();
   #upstreamAnswer: Answer | undefined;
-
-  constructor(dependencies: PeerQuestionsDependencies) {
-    this.#dependencies = dependencies;
-    this.#facts = dependencies.facts;
-    this.#book = dependencies.book;
-    this.#calls = new PeerCalls(dependencies.environment);
-  }
 
   // ——— finding the primary ———
 
@@ -93,10 +69,10 @@ export class PeerQuestions {
       for (const [nodeId, state] of await this.askStates(unasked, enough)) asked.set(nodeId, state);
     };
     const hasPrimary = (): boolean =>
-      commitsWrites(this.#facts.state) || [...asked.values()].some((peer) => peer.state === 'primary');
+      commitsWrites(this.shared.facts.state) || [...asked.values()].some((peer) => peer.state === 'primary');
 
     await ask(urls);
-    const rivals = commitsWrites(this.#facts.state) ? this.#rivalUrls() : [];
+    const rivals = commitsWrites(this.shared.facts.state) ? this.#rivalUrls() : [];
     await ask([
       ...this.#movedTargetUrls(asked, reported),
       ...(hasPrimary() ? rivals : this.#furtherUrls([...asked.values()])),
@@ -114,19 +90,21 @@ export class PeerQuestions {
 
   /** Returns the URLs to ask first, or undefined if there is no need to ask, as on a healthy replica. */
   #urlsToAsk(): readonly string[] | undefined {
-    const { members } = this.#dependencies;
-    const { state, nodeId, upstreamUrl } = this.#facts;
-    const own = this.#facts.peerState();
+    const { members } = this.shared;
+    const { state, nodeId, upstreamUrl } = this.shared.facts;
+    const own = this.shared.facts.peerState();
     const others = members.all.filter((member) => member.nodeId !== nodeId);
     switch (state) {
       case 'primary':
       case 'handing-over':
         return others
-          .filter((member) => !this.#facts.isStreamingTo(member.nodeId))
+          .filter((member) => !this.shared.facts.isStreamingTo(member.nodeId))
           .map((member) => member.url);
       case 'following':
       case 'bootstrapping':
-        if (own.isFollowing && !this.#facts.isLeftBehind && this.#book.own === undefined) return undefined;
+        if (own.isFollowing && !this.shared.facts.isLeftBehind && this.shared.book.own === undefined) {
+          return undefined;
+        }
         break;
       case 'handed-over':
       case 'promised':
@@ -139,7 +117,7 @@ export class PeerQuestions {
       case 'failed':
         return undefined;
     }
-    const targets = this.#book.votes.map(({ targetUrl }) => targetUrl);
+    const targets = this.shared.book.votes.map(({ targetUrl }) => targetUrl);
     return [
       ...others.map((member) => member.url),
       ...(upstreamUrl === null ? [] : [upstreamUrl]),
@@ -149,11 +127,11 @@ export class PeerQuestions {
 
   /** Returns more URLs to try. After a long absence, this node's member list may lack the primary. */
   #furtherUrls(peers: readonly PeerState[]): readonly string[] {
-    const { clusterId } = this.#facts.peerState();
+    const { clusterId } = this.shared.facts.peerState();
     const named = peers.flatMap((peer) =>
       peer.clusterId === clusterId ? peer.members.map((member) => member.url) : [],
     );
-    return [...named, ...this.#dependencies.members.formerUrls, ...this.#facts.peerUrls];
+    return [...named, ...this.shared.members.formerUrls, ...this.shared.facts.peerUrls];
   }
 
   /**
@@ -165,7 +143,7 @@ export class PeerQuestions {
     reported: ReadonlyMap<string, PeerState>,
   ): readonly string[] {
     const silent = new Set(
-      this.#book.votes.map(({ targetNodeId }) => targetNodeId).filter((nodeId) => !asked.has(nodeId)),
+      this.shared.book.votes.map(({ targetNodeId }) => targetNodeId).filter((nodeId) => !asked.has(nodeId)),
     );
     const named = [...reported.values(), ...[...asked.values()].flatMap(({ members }) => members)];
     return named.filter(({ nodeId }) => silent.has(nodeId)).map(({ url }) => url);
@@ -173,8 +151,8 @@ export class PeerQuestions {
 
   /** Returns the URLs at which a removed primary might reappear, in one call of `RIVALS_EVERY`. */
   #rivalUrls(): readonly string[] {
-    const { members } = this.#dependencies;
-    const { peerUrls } = this.#facts;
+    const { members } = this.shared;
+    const { peerUrls } = this.shared.facts;
     this.#roundsAsPrimary += 1;
     if (this.#roundsAsPrimary % RIVALS_EVERY !== 1) return [];
     const memberUrls = members.all.map((member) => member.url);
@@ -187,8 +165,8 @@ export class PeerQuestions {
    * clone may be running there.
    */
   async askOthers(): Promise<readonly PeerState[]> {
-    const { members } = this.#dependencies;
-    const { nodeId, peerUrls } = this.#facts;
+    const { members } = this.shared;
+    const { nodeId, peerUrls } = this.shared.facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
     // Former members are usually dead, and waiting for them would delay every start.
     const urls = [...memberUrls, ...peerUrls, ...(memberUrls.length === 0 ? members.formerUrls : [])];
@@ -199,7 +177,7 @@ export class PeerQuestions {
     return [
       ...others,
       ...(await this.#othersAt(
-        known.filter((url) => url !== this.#facts.peerState().url && !urls.includes(url)),
+        known.filter((url) => url !== this.shared.facts.peerState().url && !urls.includes(url)),
       )),
     ];
   }
@@ -222,20 +200,20 @@ export class PeerQuestions {
    * @param enough ends the wait for further answers when it resolves.
    */
   async askStates(urls: readonly string[], enough?: Promise<void>): Promise<Map<string, PeerState>> {
-    const { nodeId } = this.#facts;
+    const { nodeId } = this.shared.facts;
     const others = await this.#othersAt(urls, enough);
     for (const peer of others) {
       if (peer.nodeId === nodeId) this.onOwnId(peer);
-      else this.#dependencies.policy().notePeer(peer);
+      else this.shared.getPolicy().notePeer(peer);
     }
     return new Map(others.flatMap((peer) => (peer.nodeId === nodeId ? [] : [[peer.nodeId, peer] as const])));
   }
 
   /** Returns the states of all nodes that answer at `urls`, except this process itself. */
   async #othersAt(urls: readonly string[], enough?: Promise<void>): Promise<readonly PeerState[]> {
-    const { members } = this.#dependencies;
-    const { nodeId } = this.#facts;
-    const own = this.#facts.peerState();
+    const { members } = this.shared;
+    const { nodeId } = this.shared.facts;
+    const own = this.shared.facts.peerState();
     const answers = await this.#askAll(urls, enough);
     const isHere = ([, state]: Answer): boolean => isSameProcess(own, state);
     if (answers.some(isHere)) {
@@ -270,13 +248,13 @@ export class PeerQuestions {
   /** Returns true if this very process answers at `url`. */
   async isOwn(url: string): Promise<boolean> {
     const answer = await this.#askState(url);
-    return answer !== undefined && isSameProcess(this.#facts.peerState(), answer);
+    return answer !== undefined && isSameProcess(this.shared.facts.peerState(), answer);
   }
 
   /** The id of the node that answered the last request to the upstream's URL, if one did. */
   get upstreamNodeId(): string | undefined {
     const [url, state] = this.#upstreamAnswer ?? [];
-    return url === this.#facts.upstreamUrl ? state?.nodeId : undefined;
+    return url === this.shared.facts.upstreamUrl ? state?.nodeId : undefined;
   }
 
   /** Returns true if the last request for a state found that nothing listens at `url`. */
@@ -285,7 +263,7 @@ export class PeerQuestions {
   }
 
   async #ask(url: string, target: string, content: unknown, timeoutMsMax: number): Promise<unknown> {
-    const { clock } = this.#dependencies.environment;
+    const { clock } = this.shared;
     const silent = this.#silentUrls;
     const timeoutMs = Math.min(timeoutMsMax, this.#shortTimeoutMs(url) ?? timeoutMsMax);
     const askedMs = clock.monotonicMs();
@@ -299,34 +277,34 @@ export class PeerQuestions {
   }
 
   #shortTimeoutMs(url: string): number | undefined {
-    const isUpstream = url === this.#facts.upstreamUrl;
+    const isUpstream = url === this.shared.facts.upstreamUrl;
     // A primary that still streams is only busy. If it missed the short timeout too, a switchover would turn
     // into a failover.
-    const isStreaming = isUpstream && this.#facts.upstreamSilentMs() < QUIET_TIMEOUT_MS;
+    const isStreaming = isUpstream && this.shared.facts.upstreamSilentMs() < QUIET_TIMEOUT_MS;
     if (this.#silentUrls?.has(url) === true && !isStreaming) return SILENT_TIMEOUT_MS;
-    return isUpstream && this.#facts.isUpstreamQuiet() ? QUIET_TIMEOUT_MS : undefined;
+    return isUpstream && this.shared.facts.isUpstreamQuiet() ? QUIET_TIMEOUT_MS : undefined;
   }
 
   async #askState(url: string): Promise<PeerState | undefined> {
-    const { clock } = this.#dependencies.environment;
+    const { clock } = this.shared;
     try {
-      const own = encodePeerState(this.#facts.peerState());
+      const own = encodePeerState(this.shared.facts.peerState());
       const askedMs = clock.monotonicMs();
       const answer = await this.#ask(url, '/peer/state', own, STATE_TIMEOUT_MS);
       this.#refusingUrls.delete(url);
       const state = parsePeerState(answer);
-      if (url === this.#facts.upstreamUrl) this.#upstreamAnswer = [url, state];
+      if (url === this.shared.facts.upstreamUrl) this.#upstreamAnswer = [url, state];
       if (state.timeMs !== undefined) {
-        this.#dependencies.onPeerTime(state.timeMs, clock.monotonicMs() - askedMs);
+        this.shared.time.notePeer(state.timeMs, clock.monotonicMs() - askedMs);
       }
       return state;
     } catch (error) {
-      if (url === this.#facts.upstreamUrl) this.#upstreamAnswer = undefined;
+      if (url === this.shared.facts.upstreamUrl) this.#upstreamAnswer = undefined;
       // The set needs a bound, because peers can name any number of URLs.
       if (this.#refusingUrls.size >= LIMITS.membersMax) this.#refusingUrls.clear();
       if (error instanceof TransportError && error.isRefused) this.#refusingUrls.add(url);
       else this.#refusingUrls.delete(url);
-      this.#dependencies.logger.debug('a member does not answer', { url, reason: messageOf(error) });
+      this.shared.logger.debug('a member does not answer', { url, reason: messageOf(error) });
       return undefined;
     }
   }
@@ -336,7 +314,7 @@ export class PeerQuestions {
    * @throws ShiplogError or TransportError if the member refused, or if the outcome is unknown.
    */
   async askVote(member: Member, vote: Vote, isForced: boolean): Promise<PeerState> {
-    const { clusterId } = this.#facts.peerState();
+    const { clusterId } = this.shared.facts.peerState();
     return parsePeerState(
       await this.#ask(member.url, '/peer/promise', { clusterId, promise: vote, isForced }, VOTE_TIMEOUT_MS),
     );
@@ -346,7 +324,7 @@ export class PeerQuestions {
     await this.#ask(
       member.url,
       '/peer/withdraw',
-      { epoch, nodeId: this.#facts.nodeId },
+      { epoch, nodeId: this.shared.facts.nodeId },
       STATE_TIMEOUT_MS,
     ).catch(() => {
       // The member polls this node, so it will see that the promotion is over and release its vote.
@@ -354,7 +332,7 @@ export class PeerQuestions {
   }
 
   async askHandover(primary: PeerState, epoch: EpochRef): Promise<void> {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     await this.#calls.ask(
       primary.url,
       '/peer/handover',

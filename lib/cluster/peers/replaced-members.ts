@@ -4,29 +4,17 @@
  * Such a node returns with the same name and URL, but a new id. While the old id is listed, failovers need
  * `--force`, and new replicas can't count toward acknowledging writes.
  */
-import type { Logger } from '../../env/observe/logger.ts';
-import type { MemberList } from '../membership/member-list.ts';
-import type { NodeFacts } from './node-facts.ts';
+import { Component } from '../component.ts';
+import type { NodeControls } from '../node-controls.ts';
 import type { PeerQuestions } from './peer-questions.ts';
 import type { PeerState } from './peer-state.ts';
 
-export interface ReplacedMembersDependencies {
-  readonly logger: Logger;
-  readonly facts: NodeFacts;
-  readonly members: MemberList;
+interface ReplacedMembersDependencies extends NodeControls {
   readonly peers: Pick<PeerQuestions, 'askStates'>;
-  readonly dropMember: (nodeId: string) => Promise<void>;
 }
 
-export class ReplacedMembers {
-  readonly #dependencies: ReplacedMembersDependencies;
-  readonly #facts: NodeFacts;
+export class ReplacedMembers extends Component<ReplacedMembersDependencies> {
   #term: { readonly epochId: string | null; readonly lsn: number } | undefined;
-
-  constructor(dependencies: ReplacedMembersDependencies) {
-    this.#dependencies = dependencies;
-    this.#facts = dependencies.facts;
-  }
 
   /**
    * The removal needs two other settled members, to protect the writes that only the new id has confirmed. A
@@ -34,10 +22,10 @@ export class ReplacedMembers {
    * member except the primary, and so at least one of those two, which reports the new id.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
-    const { members, logger } = this.#dependencies;
+    const { members, logger } = this.shared;
     // With an arbiter, `LeaderRecordKeeper` removes the old id, once that is no holder any more.
-    if (this.#facts.state !== 'primary' || this.#facts.recordedIds !== null) return;
-    const own = this.#facts.peerState();
+    if (this.shared.facts.state !== 'primary' || this.shared.facts.recordedIds !== null) return;
+    const own = this.shared.facts.peerState();
     const termStartLsn = this.#termStartLsn(own);
     // Only an unsettled member can be a wiped node. A settled one has run side by side with the others, so it
     // is a separate node even if it shares a name with one of them.
@@ -46,7 +34,7 @@ export class ReplacedMembers {
     const present = [own, ...peers.filter((peer) => peer.isReady && peer.isFollowing)].filter(isNew);
     for (const { nodeId, name, url } of members.all) {
       const holdsAll = (peer: PeerState | undefined): boolean =>
-        peer !== undefined && peer.end.lsn >= (this.#facts.confirmedLsn(nodeId) ?? termStartLsn);
+        peer !== undefined && peer.end.lsn >= (this.shared.facts.confirmedLsn(nodeId) ?? termStartLsn);
       const successor = present.find(
         (peer) => peer.nodeId !== nodeId && peer.name === name && peer.url === url && holdsAll(peer),
       );
@@ -57,21 +45,18 @@ export class ReplacedMembers {
       );
       if (witnesses.length < 2) continue;
       // Check that the replacement really answers at the old member's URL.
-      if (
-        successor !== own &&
-        !holdsAll((await this.#dependencies.peers.askStates([url])).get(successor.nodeId))
-      ) {
+      if (successor !== own && !holdsAll((await this.shared.peers.askStates([url])).get(successor.nodeId))) {
         continue;
       }
       // If the old member still streams, the new node has only taken over its URL. Removing the old member
       // could lose a write that no other replica has.
-      if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
+      if (this.shared.facts.state !== 'primary' || this.shared.facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
         url,
         formerNodeId: nodeId,
       });
-      await this.#dependencies.dropMember(nodeId);
+      await this.shared.dropMember(nodeId);
     }
   }
 
@@ -80,7 +65,7 @@ export class ReplacedMembers {
    * started or became the primary. It is the end of the log at the first call in each epoch.
    */
   #termStartLsn({ end }: PeerState): number {
-    const epochId = this.#facts.term.lastEpochId;
+    const epochId = this.shared.facts.term.lastEpochId;
     const term = this.#term?.epochId === epochId ? this.#term : { epochId, lsn: end.lsn };
     this.#term = term;
     return term.lsn;

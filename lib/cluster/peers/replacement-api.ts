@@ -9,4 +9,5 @@ export interface ReplacementApi {
   maySetAside(forkLsn: number, primary: PeerState): Promise<boolean>;
   setAside(forkLsn: number, primary: PeerState): Promise<void>;
   replaceDamaged(url: string, forkLsn: number, beforeReseed?: () => Promise<void>): Promise<void>;
+  replaceTable(choices?: { isKept: boolean }): Promise<void>;
 }

@@ -3,31 +3,13 @@ import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { FailoverPolicy } from '../failover-policy.ts';
 import { namesOf } from '../membership/member-list.ts';
-import type { EarlyMark } from '../replication/early-mark.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
-import type { Role } from '../role.ts';
+import type { NodeControls } from '../node-controls.ts';
 import { membersInDoubt } from '../peers/early-group-holder.ts';
-import type { Fencing } from '../following/fencing.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerState } from '../peers/peer-state.ts';
 
-export interface ManualFailoverDependencies {
-  readonly role: Pick<Role, 'apply'>;
-  readonly facts: NodeFacts;
-  readonly fencing: Pick<Fencing, 'fence'>;
-  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
-  readonly upstream: Pick<UpstreamLink, 'notePrimaryAlive'>;
-}
-
 /** The policy of a node without an arbiter. Only an operator promotes, so it has almost nothing to do. */
-export function manualFailover({
-  role,
-  facts,
-  fencing,
-  earlyMark,
-  upstream,
-}: ManualFailoverDependencies): FailoverPolicy {
+export function manualFailover({ role, facts, fencing, earlyMark, upstream }: NodeControls): FailoverPolicy {
   return {
     holders: undefined,
     claims: undefined,

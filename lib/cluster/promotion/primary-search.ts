@@ -4,41 +4,27 @@
  *
  * This module also resolves the votes that interrupted promotions have left open.
  */
-import type { Environment } from '../../env/environment.ts';
 import { commandLine } from '../../env/observe/command-line.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { MemberList } from '../membership/member-list.ts';
-import type { FailoverPolicy } from '../failover-policy.ts';
-import type { FenceKind, Fencing } from '../following/fencing.ts';
+import { Component } from '../component.ts';
+import type { FenceKind } from '../following/fencing.ts';
 import {
   type FollowingPlan,
   choosePrimary,
   chooseRelay,
   planFollowing,
 } from '../following/following-plan.ts';
-import type { Following } from '../following/following.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerQuestions } from '../peers/peer-questions.ts';
 import { type PeerState, hasLostEpoch } from '../peers/peer-state.ts';
 import type { Candidacy, SuccessionOutcome } from '../epochs/succession.ts';
-import type { Vote, VoteBook } from '../votes/vote-book.ts';
-import type { ReplacementApi } from '../peers/replacement-api.ts';
+import type { RoleChanges } from '../role-changes.ts';
+import type { Vote } from '../votes/vote-book.ts';
 
-export interface PrimarySearchDependencies {
-  readonly environment: Environment;
-  readonly logger: Logger;
-  readonly facts: NodeFacts;
+interface PrimarySearchDependencies extends RoleChanges {
   readonly questions: Pick<PeerQuestions, 'upstreamNodeId'>;
-  readonly members: MemberList;
-  readonly book: VoteBook;
-  readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
-  readonly following: Following;
-  readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
-  readonly policy: () => Pick<FailoverPolicy, 'claims'>;
   /** Fences this node, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
   readonly succeed: (candidacy: Candidacy) => Promise<SuccessionOutcome>;
@@ -53,23 +39,12 @@ export interface BeforePoll {
   readonly endedId: string | undefined;
 }
 
-export class PrimarySearch {
-  readonly #dependencies: PrimarySearchDependencies;
-  readonly #facts: NodeFacts;
-  readonly #book: VoteBook;
-  readonly #addressFailure: LogOnce;
-  readonly #claimFailure: LogOnce;
-
-  constructor(dependencies: PrimarySearchDependencies) {
-    this.#dependencies = dependencies;
-    this.#facts = dependencies.facts;
-    this.#book = dependencies.book;
-    this.#addressFailure = new LogOnce(dependencies.logger, 'the primary is out of reach');
-    this.#claimFailure = new LogOnce(
-      dependencies.logger,
-      'this node can not open the epoch after a handover',
-    );
-  }
+export class PrimarySearch extends Component<PrimarySearchDependencies> {
+  readonly #addressFailure = new LogOnce(this.shared.logger, 'the primary is out of reach');
+  readonly #claimFailure = new LogOnce(
+    this.shared.logger,
+    'this node can not open the epoch after a handover',
+  );
 
   /** Explains why this node has no URL that leads to the primary, if that is so. */
   get failureReason(): string | undefined {
@@ -95,7 +70,7 @@ export class PrimarySearch {
     asked: ReadonlyMap<string, PeerState>,
     before: BeforePoll,
   ): Promise<void> {
-    const { state } = this.#facts;
+    const { state } = this.shared.facts;
     switch (state) {
       case 'following':
       case 'handed-over':
@@ -113,23 +88,23 @@ export class PrimarySearch {
         return;
     }
     if (state === 'fenced') {
-      await this.#dependencies.fencing.untilIdle();
-      if (this.#facts.state !== 'fenced') return;
+      await this.shared.fencing.untilIdle();
+      if (this.shared.facts.state !== 'fenced') return;
     }
-    const primary = choosePrimary(this.#facts.peerState(), peers);
-    if (primary !== undefined) return this.#turnTo(primary, peers, asked);
+    const primary = choosePrimary(this.shared.facts.peerState(), peers);
+    if (primary !== undefined) return this.#approach(primary, peers, asked);
     // Release abandoned votes even while replicating, because a vote for a later epoch could keep this node
     // from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
-    if (state === 'following' && !this.#facts.peerState().isFollowing) {
+    if (state === 'following' && !this.shared.facts.peerState().isFollowing) {
       await this.#followWithoutPrimary(asked);
     }
   }
 
   /** A read replica may find the log at another member. Any other node keeps trying its upstream. */
   async #followWithoutPrimary(asked: ReadonlyMap<string, PeerState>): Promise<void> {
-    const { facts, following, questions } = this.#dependencies;
+    const { facts, following, questions } = this.shared;
     const others = [...asked.values()].filter(({ nodeId }) => nodeId !== questions.upstreamNodeId);
     const mayMove = facts.replicaRole === 'read-replica' && facts.isUpstreamLost;
     const relay = mayMove ? chooseRelay(facts.peerState(), others) : undefined;
@@ -142,8 +117,8 @@ export class PrimarySearch {
    * for the outcome. It cannot still be running, because the caller holds the lock for role changes.
    */
   async #settleOwnVote(peers: readonly PeerState[], before: BeforePoll): Promise<void> {
-    const { own: vote } = this.#book;
-    const { state, ended } = this.#facts;
+    const { own: vote } = this.shared.book;
+    const { state, ended } = this.shared.facts;
     // The peers' answers may be older than a vote cast during the poll. The next search handles that vote.
     if (vote === undefined || !before.voteIds.includes(vote.epoch.id)) return;
     if (state === 'starting' || state === 'stopping' || state === 'failed') return;
@@ -153,13 +128,13 @@ export class PrimarySearch {
       !this.#isOvertaken(peers) &&
       (await this.#openAfterHandover(vote.epoch, peers))
     ) {
-      this.#dependencies.logger.warn('finishing a promotion of this node that was interrupted', {
+      this.shared.logger.warn('finishing a promotion of this node that was interrupted', {
         epoch: vote.epoch.number,
       });
       return;
     }
-    if (this.#facts.peerState().history.find(vote.epoch.id) === undefined) {
-      this.#dependencies.logger.warn('giving up a promotion of this node that was interrupted', {
+    if (this.shared.facts.peerState().history.find(vote.epoch.id) === undefined) {
+      this.shared.logger.warn('giving up a promotion of this node that was interrupted', {
         epoch: vote.epoch.number,
       });
     }
@@ -168,7 +143,7 @@ export class PrimarySearch {
 
   /** Opens the epoch that follows a handover. Returns false if the leader record does not allow that. */
   async #openAfterHandover(epoch: EpochRef, peers: readonly PeerState[]): Promise<boolean> {
-    const outcome = await this.#dependencies.succeed({ kind: 'switchover', epoch, peers });
+    const outcome = await this.shared.succeed({ kind: 'switchover', epoch, peers });
     if (outcome.kind === 'refused') this.#claimFailure.note(outcome.error);
     else this.#claimFailure.end();
     return outcome.kind !== 'refused';
@@ -178,22 +153,24 @@ export class PrimarySearch {
    * Returns true if a peer has a later epoch than this node. This node must then not open an epoch itself.
    */
   #isOvertaken(peers: readonly PeerState[]): boolean {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     return peers.some((peer) => judgePeer(own, peer).kind === 'superseded');
   }
 
   /** Withdraws a vote durably. If no vote remains, this node resumes replication. */
   async giveUp({ epoch }: Vote): Promise<void> {
-    await this.#book.withdraw(epoch.id);
-    if (this.#facts.state === 'promised' && this.#book.latest === null) this.#dependencies.following.resume();
+    await this.shared.book.withdraw(epoch.id);
+    if (this.shared.facts.state === 'promised' && this.shared.book.latest === null) {
+      this.shared.following.resume();
+    }
   }
 
-  async #turnTo(
+  async #approach(
     primary: PeerState,
     peers: readonly PeerState[],
     asked: ReadonlyMap<string, PeerState>,
   ): Promise<void> {
-    const { facts, fencing, following, questions } = this.#dependencies;
+    const { facts, fencing, following, questions } = this.shared;
     const own = facts.peerState();
     const plan = planFollowing({
       own,
@@ -231,22 +208,22 @@ export class PrimarySearch {
     primary: PeerState,
     { forkLsn, isAllowed }: FollowingPlan & { kind: 'leave-tail' },
   ): Promise<void> {
-    const needsNoOperator = isAllowed || (await this.#dependencies.replacement.maySetAside(forkLsn, primary));
+    const needsNoOperator = isAllowed || (await this.shared.replacement.maySetAside(forkLsn, primary));
     // The state may have changed while the primary was asked. The next poll decides anew.
-    if (this.#facts.state !== state) return;
+    if (this.shared.facts.state !== state) return;
     if (needsNoOperator) {
       if (state !== 'fenced') {
-        this.#dependencies.fence(
+        this.shared.fence(
           'superseded',
           `${primary.name} (${primary.url}) has opened epoch ${primary.history.current!.number} after ` +
             `LSN ${forkLsn}`,
         );
       }
-      await this.#dependencies.replacement.setAside(forkLsn, primary);
+      await this.shared.replacement.setAside(forkLsn, primary);
       return;
     }
     if (state === 'diverged') return;
-    await this.#dependencies.fencing.diverge(
+    await this.shared.fencing.diverge(
       `this node holds operations from LSN ${forkLsn + 1} through ${end.lsn} that ${primary.name} ` +
         `(${primary.url}) does not have, and that this node did not write as a primary: ` +
         `to set them aside and follow, run ${commandLine(['shiplog', 'rejoin', url], {})}`,
@@ -254,7 +231,7 @@ export class PrimarySearch {
   }
 
   async #releaseIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
-    for (const vote of this.#book.votes) {
+    for (const vote of this.shared.book.votes) {
       const target = asked.get(vote.targetNodeId);
       if (target === undefined || !before.voteIds.includes(vote.epoch.id)) continue;
       if (
@@ -263,7 +240,7 @@ export class PrimarySearch {
       ) {
         continue;
       }
-      this.#dependencies.logger.info('the promotion that this node had voted for was given up', {
+      this.shared.logger.info('the promotion that this node had voted for was given up', {
         epoch: vote.epoch.number,
         target: vote.targetUrl,
       });
@@ -285,8 +262,8 @@ export class PrimarySearch {
       return peer.history.find(epoch.id) === undefined;
     };
     if (!knowsNothing(target)) return false;
-    const { members } = this.#dependencies;
-    const { nodeId } = this.#facts;
+    const { members } = this.shared;
+    const { nodeId } = this.shared.facts;
     return (
       !hasLostEpoch(target, epoch) ||
       members.all.every((member) => member.nodeId === nodeId || knowsNothing(asked.get(member.nodeId)))
@@ -298,8 +275,10 @@ export class PrimarySearch {
    * ended its epoch, so it opens a new one.
    */
   async #takeBackIfWithdrawn(asked: ReadonlyMap<string, PeerState>, before: BeforePoll): Promise<void> {
-    const { ended } = this.#facts;
-    if (ended === undefined || ended.nextEpoch.id !== before.endedId || this.#book.latest !== null) return;
+    const { ended } = this.shared.facts;
+    if (ended === undefined || ended.nextEpoch.id !== before.endedId || this.shared.book.latest !== null) {
+      return;
+    }
     const target = asked.get(ended.targetNodeId);
     if (
       target === undefined ||
@@ -314,11 +293,11 @@ export class PrimarySearch {
     //
     // With an arbiter, the leader record decides between epochs instead, and the number must be higher than
     // its own.
-    const claims = this.#dependencies.policy().claims;
+    const claims = this.shared.getPolicy().claims;
     const number = Math.max(ended.nextEpoch.number, (claims?.recordedEpochNumber ?? 0) + 1);
-    const epoch = { number, id: randomId(this.#dependencies.environment.random) };
+    const epoch = { number, id: randomId(this.shared.environment.random) };
     if (!(await this.#openAfterHandover(epoch, [...asked.values()]))) return;
-    this.#dependencies.logger.warn('the target has given up the switchover: this node takes writes again', {
+    this.shared.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
       epoch: number,
     });

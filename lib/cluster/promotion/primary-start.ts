@@ -1,17 +1,9 @@
 /** Checks whether a node that was the primary when it last ran has been replaced or cloned since. */
 import type { LogOnce } from '../../env/observe/log-once.ts';
-import type { PromotionCoordinator } from './promotion-coordinator.ts';
+import type { Coordination } from '../coordination.ts';
 import { findClone } from '../peers/find-clone.ts';
-import type { Following } from '../following/following.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import type { PeerState } from '../peers/peer-state.ts';
-
-export interface PrimaryStartDependencies {
-  readonly facts: NodeFacts;
-  readonly following: Pick<Following, 'yieldToClone'>;
-  readonly coordinator: PromotionCoordinator;
-}
 
 /**
  * Asks the other nodes once. If one of them is the rightful primary, this node is fenced or follows it.
@@ -19,7 +11,7 @@ export interface PrimaryStartDependencies {
  * @returns the peers' states if they hold nothing against this node, and otherwise undefined.
  */
 export async function lookForRivals(
-  { facts, following, coordinator }: PrimaryStartDependencies,
+  { facts, following, coordinator }: Coordination,
   waiting: LogOnce,
 ): Promise<readonly PeerState[] | undefined> {
   const { state } = facts;

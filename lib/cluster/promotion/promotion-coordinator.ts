@@ -16,27 +16,23 @@ import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { sleep } from '../../env/time/clock.ts';
-import type { EarlyMark } from '../replication/early-mark.ts';
+import { Component } from '../component.ts';
+import type { RoleChanges } from '../role-changes.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from '../epochs/change-lock.ts';
 import { mayHoldEarlyGroup } from '../peers/early-group-holder.ts';
-import type { EpochChanges } from '../epochs/epoch-changes.ts';
-import type { FailoverPolicy } from '../failover-policy.ts';
 import { PromotionRequests } from './promotion-requests.ts';
-import type { FenceKind, Fencing } from '../following/fencing.ts';
+import type { FenceKind } from '../following/fencing.ts';
 import { isPrimary, isClone, mayGiveWay } from '../peers/find-clone.ts';
 import { mayFollow } from '../following/following-plan.ts';
-import type { Following } from '../following/following.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
 import { mistakenFounding } from '../peers/mistaken-founding.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
-import { PeerQuestions, type PeerQuestionsDependencies } from '../peers/peer-questions.ts';
+import { PeerQuestions } from '../peers/peer-questions.ts';
 import { type PeerState, knowsOlderPosition } from '../peers/peer-state.ts';
 import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from '../peers/replaced-members.ts';
 import { type Candidacy, type SuccessionOutcome, succeed } from '../epochs/succession.ts';
 import type { Vote, VoteBook } from '../votes/vote-book.ts';
-import type { ReplacementApi } from '../peers/replacement-api.ts';
 
 /** A primary that has handed over polls often, because clients' writes wait until it knows its successor. */
 const HANDED_OVER_INTERVAL_MS = 200;
@@ -48,64 +44,45 @@ const BRIEFLY_MS = 300;
  */
 const REPORTED_MAX = 32;
 
-export interface PromotionCoordinatorDependencies extends PeerQuestionsDependencies {
-  readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
-  readonly following: Following;
-  readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
-  readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
-  readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
-  readonly policy: () => Pick<FailoverPolicy, 'claims' | 'notePeer'>;
-  /** Removes a node that will never return from the member list. */
-  readonly dropMember: (nodeId: string) => Promise<void>;
-}
-
-export class PromotionCoordinator {
-  readonly peers: PeerQuestions;
+export class PromotionCoordinator extends Component<RoleChanges> {
+  readonly peers = new PeerQuestions(this.shared);
   /** Fires when the cluster may have changed, so that a poll is due at once. */
   readonly news = new Broadcast();
-  readonly #dependencies: PromotionCoordinatorDependencies;
-  readonly #facts: NodeFacts;
-  readonly #book: VoteBook;
   /** The states that peers have reported since this node's last poll, by node id. */
   readonly #reported = new Map<string, PeerState>();
   /** The nodes that have reported a state but are not in this node's member list. */
   readonly #strangers = new Map<string, { readonly state: PeerState; readonly reportedMs: number }>();
-  readonly #lock: ChangeLock;
-  readonly #search: PrimarySearch;
-  readonly #service: PromotionRequests;
-  readonly #replaced: ReplacedMembers;
+  readonly #lock = new ChangeLock(this.shared.clock, (holder) => this.busyWith(holder));
+  readonly #search = new PrimarySearch({
+    ...this.shared,
+    questions: this.peers,
+    fence: (kind, reason) => this.#fence(kind, reason),
+    succeed: (candidacy) => this.succeed(candidacy),
+  });
+  readonly #service = new PromotionRequests({
+    ...this.shared,
+    lock: this.#lock,
+    giveUp: (vote) => this.giveUp(vote),
+    onState: (peer) => this.receiveState(peer),
+    onHandedOver: () => this.wake(),
+  });
+  readonly #replaced = new ReplacedMembers({ ...this.shared, peers: this.peers });
   /** Makes the current poll continue with the answers that it has. */
   #stopAsking = (): void => {};
-  readonly #roundFailure: LogOnce;
+  readonly #roundFailure = new LogOnce(
+    this.shared.logger,
+    'the change of role did not succeed; trying again',
+  );
   /** Another primary with this node's id. This node may have to step down. */
   #clone: PeerState | undefined;
 
-  constructor(dependencies: PromotionCoordinatorDependencies) {
-    this.#dependencies = dependencies;
-    this.#facts = dependencies.facts;
-    this.#book = dependencies.book;
-    this.#lock = new ChangeLock(dependencies.environment.clock, (holder) => this.busyWith(holder));
-    this.peers = new PeerQuestions(dependencies);
+  constructor(shared: RoleChanges) {
+    super(shared);
     this.peers.onOwnId = (answer) => this.#noteOwnId(answer);
-    this.#roundFailure = new LogOnce(dependencies.logger, 'the change of role did not succeed; trying again');
-    this.#replaced = new ReplacedMembers({ ...dependencies, peers: this.peers });
-    this.#search = new PrimarySearch({
-      ...dependencies,
-      questions: this.peers,
-      fence: (kind, reason) => this.#fence(kind, reason),
-      succeed: (candidacy) => this.succeed(candidacy),
-    });
-    this.#service = new PromotionRequests({
-      ...dependencies,
-      lock: this.#lock,
-      giveUp: (vote) => this.giveUp(vote),
-      onState: (peer) => this.receiveState(peer),
-      onHandedOver: () => this.wake(),
-    });
   }
 
   get book(): VoteBook {
-    return this.#book;
+    return this.shared.book;
   }
 
   /** Why the last attempt to change role or to reach the primary failed, if it did. */
@@ -125,7 +102,7 @@ export class PromotionCoordinator {
 
   /** Makes this node the primary. The caller holds the lock for role changes. */
   succeed(candidacy: Candidacy): Promise<SuccessionOutcome> {
-    return succeed({ ...this.#dependencies, announce: () => this.announce() }, candidacy);
+    return succeed(this.shared, candidacy, () => this.announce());
   }
 
   // ——— polling the members ———
@@ -137,7 +114,7 @@ export class PromotionCoordinator {
 
   /** Polls the peers and acts on their answers. Returns the time until the next poll is due. */
   async poll(): Promise<number> {
-    const { clock, random } = this.#dependencies.environment;
+    const { clock, random } = this.shared.environment;
     const startMs = clock.monotonicMs();
     try {
       await this.#runRound();
@@ -148,7 +125,7 @@ export class PromotionCoordinator {
       this.#roundFailure.note(error);
     }
     const intervalMs =
-      this.#facts.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
+      this.shared.facts.state === 'handed-over' ? HANDED_OVER_INTERVAL_MS : LIMITS.heartbeatIntervalMs;
     if (this.peers.hasNobodyToAsk) return intervalMs;
     // The interval has jitter, so that nodes that lost the same primary do not poll in lockstep.
     return startMs + intervalMs * (0.75 + random.uniform() / 2) - clock.monotonicMs();
@@ -158,8 +135,8 @@ export class PromotionCoordinator {
     // Only votes from before the poll may be released as abandoned. For a newer vote, the target's answer may
     // predate its promotion.
     const before: BeforePoll = {
-      voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
-      endedId: this.#facts.ended?.nextEpoch.id,
+      voteIds: this.shared.book.votes.map(({ epoch }) => epoch.id),
+      endedId: this.shared.facts.ended?.nextEpoch.id,
     };
     const { promise: enough, resolve } = Promise.withResolvers<void>();
     this.#stopAsking = resolve;
@@ -167,11 +144,11 @@ export class PromotionCoordinator {
     const asked = await this.peers.askAround(this.#reported, enough);
     const states = new Map([...this.#reported, ...asked]);
     this.#reported.clear();
-    if (isEnding(this.#facts.state)) return;
+    if (isEnding(this.shared.facts.state)) return;
     if (this.#clone !== undefined && this.changeUnderWay === undefined) {
       return this.#settleWithClone(this.#clone);
     }
-    if (states.size === 0 && this.#book.own === undefined) return;
+    if (states.size === 0 && this.shared.book.own === undefined) return;
     const peers = [...states.values()];
     this.#judgeAsPrimary(peers);
     await this.#noteMoved(peers);
@@ -187,8 +164,8 @@ export class PromotionCoordinator {
    * new primary's writes then wait for this node, so its poll must not wait for the dead primary.
    */
   #hasNewPrimaryReported(): boolean {
-    if (this.#dependencies.policy().claims === undefined) return false;
-    const own = this.#facts.peerState();
+    if (this.shared.getPolicy().claims === undefined) return false;
+    const own = this.shared.facts.peerState();
     return [...this.#reported.values()].some(
       (peer) => this.#endsPoll(peer) && judgePeer(own, peer).kind === 'superseded',
     );
@@ -197,7 +174,7 @@ export class PromotionCoordinator {
   /** A primary's report ends a poll, unless a vote bars this node from following it. Only an answer can release that vote. */
   #endsPoll({ state, history }: PeerState): boolean {
     const epoch = history.current;
-    return state === 'primary' && epoch !== undefined && mayFollow(this.#facts.peerState(), epoch);
+    return state === 'primary' && epoch !== undefined && mayFollow(this.shared.facts.peerState(), epoch);
   }
 
   /**
@@ -205,14 +182,14 @@ export class PromotionCoordinator {
    * Otherwise a promotion could miss one that has moved.
    */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
-    const { members } = this.#dependencies;
-    const { state } = this.#facts;
-    if (commitsWrites(state) || this.#facts.peerState().isFollowing) return;
+    const { members } = this.shared;
+    const { state } = this.shared.facts;
+    if (commitsWrites(state) || this.shared.facts.peerState().isFollowing) return;
     for (const peer of peers) {
       const known = members.all.find(({ nodeId }) => nodeId === peer.nodeId);
       if (known === undefined || known.url === peer.url) continue;
       // A member that still streams from this node has not moved. The other URL belongs to a clone.
-      if (this.#facts.isStreamingTo(peer.nodeId)) continue;
+      if (this.shared.facts.isStreamingTo(peer.nodeId)) continue;
       await members.add(peer).catch((error: unknown) => {
         // On a full disk, the new URL stays in memory, and is saved once there is space.
         if (!isDiskFull(error)) throw error;
@@ -225,7 +202,7 @@ export class PromotionCoordinator {
    * calls this before it acknowledges writes that have not reached any replica.
    */
   async askBriefly(): Promise<void> {
-    await this.announce(sleep(this.#dependencies.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
+    await this.announce(sleep(this.shared.clock, BRIEFLY_MS)).catch((error: unknown) =>
       this.#roundFailure.note(error),
     );
   }
@@ -235,8 +212,8 @@ export class PromotionCoordinator {
    * @param enough ends the wait for further answers when it resolves.
    */
   async announce(enough?: Promise<void>): Promise<void> {
-    const { members } = this.#dependencies;
-    const { nodeId, peerUrls } = this.#facts;
+    const { members } = this.shared;
+    const { nodeId, peerUrls } = this.shared.facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
     const answers = await this.peers.askStates([...memberUrls, ...peerUrls], enough);
     for (const state of answers.values()) this.#recordState(state);
@@ -245,11 +222,11 @@ export class PromotionCoordinator {
 
   #recordState(state: PeerState): void {
     setLast(this.#reported, state.nodeId, state);
-    const isKnown = this.#dependencies.members.all.some(({ nodeId }) => nodeId === state.nodeId);
+    const isKnown = this.shared.members.all.some(({ nodeId }) => nodeId === state.nodeId);
     if (!isKnown) {
       setLast(this.#strangers, state.nodeId, {
         state,
-        reportedMs: this.#dependencies.environment.clock.monotonicMs(),
+        reportedMs: this.shared.clock.monotonicMs(),
       });
     }
   }
@@ -262,8 +239,8 @@ export class PromotionCoordinator {
    * cluster without knowing it.
    */
   get strangers(): readonly PeerState[] {
-    const sinceMs = this.#dependencies.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
-    const own = this.#facts.peerState();
+    const sinceMs = this.shared.clock.monotonicMs() - LIMITS.peerSilentMs;
+    const own = this.shared.facts.peerState();
     return [...this.#strangers.values()].flatMap(({ state, reportedMs }) =>
       reportedMs >= sinceMs && state.clusterId === own.clusterId && !knowsOlderPosition(state, own)
         ? [state]
@@ -275,9 +252,9 @@ export class PromotionCoordinator {
 
   /** Acts on a state that has arrived outside a poll. */
   receiveState(peer: PeerState): void {
-    if (peer.nodeId === this.#facts.nodeId) this.#noteOwnId(peer);
+    if (peer.nodeId === this.shared.facts.nodeId) this.#noteOwnId(peer);
     else {
-      this.#dependencies.policy().notePeer(peer);
+      this.shared.getPolicy().notePeer(peer);
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
       // Only a primary's state triggers a poll. A poll sends this node's state, so two nodes would otherwise
@@ -293,7 +270,7 @@ export class PromotionCoordinator {
    */
   #judgeAsPrimary(peers: readonly PeerState[]): void {
     for (const peer of peers) {
-      const { state } = this.#facts;
+      const { state } = this.shared.facts;
       if (!commitsWrites(state) && !isResuming(state)) return;
       this.judgeRival(peer);
     }
@@ -304,8 +281,8 @@ export class PromotionCoordinator {
    * they could not reach each other at start-up.
    */
   #noteOwnId(answer: PeerState): void {
-    const { state } = this.#facts;
-    const own = this.#facts.peerState();
+    const { state } = this.shared.facts;
+    const own = this.shared.facts.peerState();
     if (
       (!commitsWrites(state) && state !== 'fenced') ||
       !isPrimary(answer) ||
@@ -322,7 +299,7 @@ export class PromotionCoordinator {
     this.#clone = undefined;
     const activity = 'finding out which of two primaries with its id stays';
     await this.exclusively({ kind: 'other', activity }, () =>
-      this.#dependencies.following.yieldToClone(clone, false),
+      this.shared.following.yieldToClone(clone, false),
     );
   }
 
@@ -332,7 +309,7 @@ export class PromotionCoordinator {
    * @returns true if this node was fenced.
    */
   judgeRival(peer: PeerState): boolean {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     const verdict = judgePeer(own, peer);
     const who = `${peer.name} (${peer.url})`;
     switch (verdict.kind) {
@@ -351,13 +328,13 @@ export class PromotionCoordinator {
         );
         return true;
       case 'ahead':
-        if (peer.end.lsn <= this.#facts.streamedLsn) return false;
+        if (peer.end.lsn <= this.shared.facts.streamedLsn) return false;
         // `EarlyGroupRecovery` fetches such a group, or else fences this node.
-        if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;
+        if (this.shared.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;
         this.fenceBehind(peer);
         return true;
       case 'foreign': {
-        const reason = mistakenFounding(own, peer, this.#facts.founding);
+        const reason = mistakenFounding(own, peer, this.shared.facts.founding);
         if (reason !== undefined) this.#fence('lost-data', reason);
         return reason !== undefined;
       }
@@ -369,7 +346,7 @@ export class PromotionCoordinator {
 
   /** Fences this primary because the peer has more of its epoch. */
   fenceBehind(peer: PeerState): void {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     const condition = own.failover === undefined ? '' : 'if no node takes over, ';
     this.#fence(
       'lost-data',
@@ -379,7 +356,7 @@ export class PromotionCoordinator {
   }
 
   #fence(kind: FenceKind, reason: string): void {
-    this.#dependencies.fencing.fence(kind, reason);
+    this.shared.fencing.fence(kind, reason);
     this.wake();
   }
 
@@ -404,7 +381,7 @@ export class PromotionCoordinator {
 
   /** The error gives this node's name and URL, because another node may relay it to the operator. */
   busyWith({ activity }: RoleChange): ShiplogError {
-    const { name, url } = this.#facts.peerState();
+    const { name, url } = this.shared.facts.peerState();
     const message = `${name} (${url}) is busy ${activity}; try again in a moment`;
     return new ShiplogError('promotion-under-way', message, { retryAfterS: 1 });
   }

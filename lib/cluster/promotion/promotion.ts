@@ -18,8 +18,6 @@
 import { ShiplogError, isShiplogError, messageOf, isFailedAssertion } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Environment } from '../../env/environment.ts';
-import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
 import { deadlineAfter, sleep } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
@@ -32,16 +30,13 @@ import type {
   PromotionRefusal,
   PromotionStep,
 } from '../../protocol/promotion-document.ts';
+import { Component } from '../component.ts';
+import type { Coordination } from '../coordination.ts';
 import type { Member } from '../membership/member-list.ts';
-import type { Role } from '../role.ts';
 import type { RoleChange } from '../epochs/change-lock.ts';
-import type { EpochChanges } from '../epochs/epoch-changes.ts';
 import type { EpochClaims } from '../epochs/epoch-claims.ts';
 import { epochNumbersOf, nextEpochNumber } from '../epochs/epoch-numbers.ts';
-import type { PromotionCoordinator } from './promotion-coordinator.ts';
-import type { Following } from '../following/following.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
-import type { NodeFacts } from '../peers/node-facts.ts';
 import { type PeerState, rolledBackTargets, parsePeerState } from '../peers/peer-state.ts';
 import {
   type JudgedPromotion,
@@ -73,66 +68,53 @@ const WORDS: Readonly<Record<PromotionKind, string>> = {
 /** How the wait for the end of the primary's epoch has ended. An error is the primary's refusal. */
 type HandoverOutcome = 'ended' | 'late' | 'silent' | ShiplogError;
 
-export interface PromotionDependencies {
-  readonly environment: Environment;
-  readonly logger: Logger;
-  readonly role: Pick<Role, 'fail'>;
-  readonly facts: NodeFacts;
-  readonly following: Pick<Following, 'pause'>;
-  readonly epochs: Pick<EpochChanges, 'untilEnded'>;
-  readonly coordinator: PromotionCoordinator;
+interface PromotionDependencies extends Pick<
+  Coordination,
+  'environment' | 'logger' | 'role' | 'facts' | 'following' | 'epochs' | 'coordinator'
+> {
   /** Undefined if the node has no arbiter. */
   readonly claims: EpochClaims | undefined;
 }
 
-export class Promotion {
-  readonly #dependencies: PromotionDependencies;
-  readonly #facts: NodeFacts;
-  readonly #coordinator: PromotionCoordinator;
+export class Promotion extends Component<PromotionDependencies> {
   readonly #options: PromoteOptions;
   readonly #emit: (event: PromoteEvent) => void;
 
-  constructor(
-    dependencies: PromotionDependencies,
-    options: PromoteOptions,
-    emit: (event: PromoteEvent) => void,
-  ) {
-    this.#dependencies = dependencies;
-    this.#facts = dependencies.facts;
-    this.#coordinator = dependencies.coordinator;
+  constructor(shared: PromotionDependencies, options: PromoteOptions, emit: (event: PromoteEvent) => void) {
+    super(shared);
     this.#options = options;
     this.#emit = emit;
   }
 
   /** Runs the promotion to its end. A failure is reported as a `refused` event, and not thrown. */
   async run(): Promise<void> {
-    this.#coordinator.peers.beginPromotion();
+    this.shared.coordinator.peers.beginPromotion();
     try {
       const judged = await this.#plan();
       this.#emit({ type: 'plan', plan: judged.plan });
       if (this.#options.isDryRun) return;
       const refusal = this.#refusalOf(judged, []);
       if (refusal !== null) return this.#refuse(refusal);
-      await this.#coordinator.exclusivelySoon(PROMOTING, () => this.#execute(judged));
+      await this.shared.coordinator.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
-      if (isFailedAssertion(error)) this.#dependencies.role.fail(error);
+      if (isFailedAssertion(error)) this.shared.role.fail(error);
       this.#refuse(this.#refusalFrom(error));
       // This node may have voted for itself. The coordinator finishes the promotion or withdraws that vote.
-      this.#coordinator.wake();
+      this.shared.coordinator.wake();
     } finally {
-      this.#coordinator.peers.endPromotion();
+      this.shared.coordinator.peers.endPromotion();
     }
   }
 
   async #plan(): Promise<JudgedPromotion> {
     // If another promotion of this node is running, a refusal must name that as its reason. The normal checks
     // would see its half-finished state, and mislead.
-    const isUnderWay = this.#coordinator.changeUnderWay?.kind === 'promotion';
+    const isUnderWay = this.shared.coordinator.changeUnderWay?.kind === 'promotion';
     const judged = await this.#judgeAfterSilence();
     if (!isUnderWay || judged.plan.refusal === null) return judged;
     return {
       ...judged,
-      plan: { ...judged.plan, refusal: this.#refusalFrom(this.#coordinator.busyWith(PROMOTING)) },
+      plan: { ...judged.plan, refusal: this.#refusalFrom(this.shared.coordinator.busyWith(PROMOTING)) },
     };
   }
 
@@ -141,7 +123,7 @@ export class Promotion {
    * that still streams, because it notices a dead primary only when its stream times out.
    */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
-    const { clock } = this.#dependencies.environment;
+    const { clock } = this.shared.environment;
     const endMs = clock.monotonicMs() + LIMITS.primarySilentMs + LIMITS.heartbeatIntervalMs;
     for (;;) {
       const judged = this.#judge(await this.#askEveryone(), false);
@@ -160,18 +142,18 @@ export class Promotion {
    * record stops a forgotten node instead.
    */
   async #askEveryone(): Promise<Asked> {
-    const { peerUrls, upstreamUrl, nodeId } = this.#facts;
-    const peerState = this.#facts.peerState();
-    const reading = this.#dependencies.claims?.read();
+    const { peerUrls, upstreamUrl, nodeId } = this.shared.facts;
+    const peerState = this.shared.facts.peerState();
+    const reading = this.shared.claims?.read();
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
-    for (const state of [peerState, ...this.#coordinator.strangers]) this.#addMembers(members, state);
+    for (const state of [peerState, ...this.shared.coordinator.strangers]) this.#addMembers(members, state);
     const mayBeForgotten =
-      this.#dependencies.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
+      this.shared.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
     const otherUrls = [
       ...peerUrls,
       ...(upstreamUrl === null ? [] : [upstreamUrl]),
-      ...(mayBeForgotten ? this.#facts.formerMemberUrls : []),
+      ...(mayBeForgotten ? this.shared.facts.formerMemberUrls : []),
     ];
     const states = new Map<string, PeerState>();
     const askedUrls = new Set<string>();
@@ -182,7 +164,7 @@ export class Promotion {
       );
       const urls = [...memberUrls, ...otherUrls].filter((url) => !askedUrls.has(url));
       for (const url of urls) askedUrls.add(url);
-      for (const answer of (await this.#coordinator.peers.askStates(urls)).values()) {
+      for (const answer of (await this.shared.coordinator.peers.askStates(urls)).values()) {
         states.set(answer.nodeId, answer);
       }
       for (const answer of states.values()) {
@@ -197,9 +179,9 @@ export class Promotion {
     );
     // A node that has no record of a promotion for which it got votes may have been rolled back. Or it
     // answered just before that promotion began, so ask it again.
-    const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
+    const rolledBack = rolledBackTargets([this.shared.facts.peerState(), ...answers.values()]);
     for (const answer of (
-      await this.#coordinator.peers.askStates(rolledBack.map(({ url }) => url))
+      await this.shared.coordinator.peers.askStates(rolledBack.map(({ url }) => url))
     ).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);
     }
@@ -229,18 +211,18 @@ export class Promotion {
   }
 
   #judge(asked: Asked, haveVoted: boolean): JudgedPromotion {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     return judgePromotion({
       own,
       ...asked,
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
-      fenceReason: this.#facts.fenceReason,
-      isReadReplica: this.#facts.replicaRole === 'read-replica',
-      refutation: this.#dependencies.claims?.refutation,
-      isToldToStop: this.#dependencies.claims?.isToldToStop,
-      tableDamage: this.#facts.tableDamage,
-      defaultAck: this.#facts.defaultAck,
-      isArchiveContested: this.#facts.isArchiveContested,
+      fenceReason: this.shared.facts.fenceReason,
+      isReadReplica: this.shared.facts.replicaRole === 'read-replica',
+      refutation: this.shared.claims?.refutation,
+      isToldToStop: this.shared.claims?.isToldToStop,
+      tableDamage: this.shared.facts.tableDamage,
+      defaultAck: this.shared.facts.defaultAck,
+      isArchiveContested: this.shared.facts.isArchiveContested,
       options: this.#options,
       haveVoted,
     });
@@ -251,7 +233,7 @@ export class Promotion {
    * of every member except that primary.
    */
   #primaryNodeId(own: PeerState, answers: ReadonlyMap<string, PeerState>): string | null {
-    if (own.history.current !== undefined && this.#facts.term.lastEpochId === own.history.current.id) {
+    if (own.history.current !== undefined && this.shared.facts.term.lastEpochId === own.history.current.id) {
       return own.nodeId;
     }
     let announced = own.heard;
@@ -281,7 +263,7 @@ export class Promotion {
       case 'failover':
       case 'forced':
         if (this.#ownEndedEpoch() !== undefined) {
-          return this.#open('switchover', this.#coordinator.book.own!, asked, null, []);
+          return this.#open('switchover', this.shared.coordinator.book.own!, asked, null, []);
         }
         return this.#failOver(asked);
     }
@@ -289,8 +271,8 @@ export class Promotion {
 
   /** Returns the epoch that this node has yet to open, if a switchover was interrupted after the handover. */
   #ownEndedEpoch(): EpochRef | undefined {
-    const { ended, nodeId } = this.#facts;
-    const { own } = this.#coordinator.book;
+    const { ended, nodeId } = this.shared.facts;
+    const { own } = this.shared.coordinator.book;
     return ended !== undefined && ended.targetNodeId === nodeId && own?.epoch.id === ended.nextEpoch.id
       ? ended.nextEpoch
       : undefined;
@@ -299,15 +281,15 @@ export class Promotion {
   async #switchOver(primary: PeerState, asked: Asked): Promise<void> {
     const { members, answers } = asked;
     const { force, acceptLoss } = this.#options;
-    if (!force || !isAccepted('unknown', acceptLoss)) await this.#dependencies.claims?.requireWritable();
+    if (!force || !isAccepted('unknown', acceptLoss)) await this.shared.claims?.requireWritable();
     // The primary refuses a number that it has used for a promotion, even for one that it has given up.
     const vote = this.#newVote('switchover', answers, primary.promisedMax);
-    await this.#coordinator.book.cast(vote);
+    await this.shared.coordinator.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} stops accepting writes and finishes the pending ones`);
     const waiting = new AbortController();
     const waits = [this.#awaitHandover(primary, vote, waiting.signal)];
     // A primary that dies in the middle must not hold up the takeover, which needs this promotion to end.
-    const { claims } = this.#dependencies;
+    const { claims } = this.shared;
     if (claims !== undefined) waits.push(claims.untilTakeoverIsDue(waiting.signal).then(() => 'silent'));
     const outcome = await Promise.race(waits).finally(() => waiting.abort());
     if (outcome === 'ended') return await this.#open('switchover', vote, asked, null, []);
@@ -322,14 +304,14 @@ export class Promotion {
           : `${primary.name} did not hand over within ${CATCH_UP_TIMEOUT_MS} ms: ` +
             `the switchover is cancelled, and ${primary.name} takes writes again as soon as it hears of that`,
       betterUrl: null,
-      command: `${COMMANDS.promote} ${this.#facts.peerState().url}`,
+      command: `${COMMANDS.promote} ${this.shared.facts.peerState().url}`,
     });
   }
 
   /** Asks the primary to end its epoch, and waits for that record in this node's log. */
   async #awaitHandover(primary: PeerState, vote: Vote, signal: AbortSignal): Promise<HandoverOutcome> {
     try {
-      await this.#coordinator.peers.askHandover(primary, vote.epoch);
+      await this.shared.coordinator.peers.askHandover(primary, vote.epoch);
     } catch (error) {
       // Only a refusal proves that the primary did not end its epoch. After any other error, the epoch-end
       // record may still arrive.
@@ -337,12 +319,9 @@ export class Promotion {
         return error;
       }
       signal.throwIfAborted();
-      this.#dependencies.logger.warn(
-        'no answer to the handover; waiting for the end of the epoch in the log',
-        {
-          reason: messageOf(error),
-        },
-      );
+      this.shared.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
+        reason: messageOf(error),
+      });
     }
     signal.throwIfAborted();
     this.#step('catching-up', 'copying the rest of the log from the old primary');
@@ -351,12 +330,12 @@ export class Promotion {
 
   async #isEndedInTime(epochId: string, signal: AbortSignal): Promise<boolean> {
     const deadline = deadlineAfter(
-      this.#dependencies.environment.clock,
+      this.shared.environment.clock,
       CATCH_UP_TIMEOUT_MS,
       () => new Error('the deadline'),
     );
     try {
-      await this.#dependencies.epochs.untilEnded(epochId, AbortSignal.any([signal, deadline.signal]));
+      await this.shared.epochs.untilEnded(epochId, AbortSignal.any([signal, deadline.signal]));
       return true;
     } catch {
       return false;
@@ -366,10 +345,10 @@ export class Promotion {
   }
 
   async #failOver({ members: known, answers: before, newcomers, arbiter }: Asked): Promise<void> {
-    const isPrimary = this.#facts.state === 'primary';
+    const isPrimary = this.shared.facts.state === 'primary';
     const vote = this.#newVote('failover', before);
-    await this.#coordinator.book.cast(vote);
-    if (!isPrimary) await this.#dependencies.following.pause();
+    await this.shared.coordinator.book.cast(vote);
+    if (!isPrimary) await this.shared.following.pause();
     this.#step(
       'collecting-promises',
       'asking the other replicas to stop replicating and report their positions',
@@ -384,7 +363,7 @@ export class Promotion {
         busy === undefined || refusal.betterUrl !== null ? refusal : this.#refusalFrom(busy),
       );
     }
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     const isLoss = judged.announcedLsn > own.end.lsn;
     const lost = isLoss
       ? {
@@ -410,7 +389,7 @@ export class Promotion {
     }
     // A primary has every write. For any other target the loss is unknown, because the members that refused
     // may go on confirming the old primary's writes.
-    const loss = this.#facts.state === 'primary' ? 0 : 'unknown';
+    const loss = this.shared.facts.state === 'primary' ? 0 : 'unknown';
     if (this.#options.force && isAccepted(loss, this.#options.acceptLoss)) {
       return this.#refuseRiskier('forced');
     }
@@ -418,7 +397,7 @@ export class Promotion {
       code: 'promotion-refused',
       message: refusals.join('; '),
       betterUrl: null,
-      command: `${COMMANDS.promote} ${this.#facts.peerState().url} --force --accept-loss ${loss}`,
+      command: `${COMMANDS.promote} ${this.shared.facts.peerState().url} --force --accept-loss ${loss}`,
     };
   }
 
@@ -437,7 +416,7 @@ export class Promotion {
       code: 'promotion-refused',
       message: `you agreed to ${WORDS[expectKind]}, but it would now be ${WORDS[actual]}: look at the new plan`,
       betterUrl: null,
-      command: `${COMMANDS.promote} ${this.#facts.peerState().url}${override}`,
+      command: `${COMMANDS.promote} ${this.shared.facts.peerState().url}${override}`,
     };
   }
 
@@ -462,13 +441,13 @@ export class Promotion {
     busy: ShiplogError | undefined;
   }> {
     const members = new Map(known.map((member) => [member.nodeId, member]));
-    const asked = new Set([this.#facts.nodeId]);
+    const asked = new Set([this.shared.facts.nodeId]);
     const answers = new Map<string, PeerState>();
     const refusals: string[] = [];
     let busy: ShiplogError | undefined;
     const ask = async (member: Member): Promise<void> => {
       try {
-        const state = await this.#coordinator.peers.askVote(member, vote, this.#options.force);
+        const state = await this.shared.coordinator.peers.askVote(member, vote, this.#options.force);
         if (state.nodeId === member.nodeId && state.promises.at(-1)?.epoch.id === vote.epoch.id) {
           answers.set(member.nodeId, state);
         }
@@ -485,7 +464,9 @@ export class Promotion {
       }
     };
     for (;;) {
-      for (const state of [this.#facts.peerState(), ...answers.values()]) this.#addMembers(members, state);
+      for (const state of [this.shared.facts.peerState(), ...answers.values()]) {
+        this.#addMembers(members, state);
+      }
       const unasked = [...members.values()].filter(({ nodeId }) => !asked.has(nodeId));
       if (unasked.length === 0) return { members: [...members.values()], answers, refusals, busy };
       for (const { nodeId } of unasked) asked.add(nodeId);
@@ -500,12 +481,12 @@ export class Promotion {
   }
 
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>, usedNumber = 0): Vote {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     const numbers = epochNumbersOf([own, ...answers.values()]);
-    const number = nextEpochNumber(this.#facts, this.#coordinator.book, [...numbers, usedNumber]);
+    const number = nextEpochNumber(this.shared.facts, this.shared.coordinator.book, [...numbers, usedNumber]);
     return {
       kind,
-      epoch: { number, id: randomId(this.#dependencies.environment.random) },
+      epoch: { number, id: randomId(this.shared.environment.random) },
       targetNodeId: own.nodeId,
       targetUrl: own.url,
     };
@@ -516,9 +497,9 @@ export class Promotion {
    * other members resume replication.
    */
   async #giveUp(vote: Vote, members: readonly Member[]): Promise<void> {
-    await this.#coordinator.giveUp(vote);
-    const others = members.filter((member) => member.nodeId !== this.#facts.nodeId);
-    await Promise.all(others.map((member) => this.#coordinator.peers.askWithdraw(member, vote.epoch)));
+    await this.shared.coordinator.giveUp(vote);
+    const others = members.filter((member) => member.nodeId !== this.shared.facts.nodeId);
+    await Promise.all(others.map((member) => this.shared.coordinator.peers.askWithdraw(member, vote.epoch)));
   }
 
   async #open(
@@ -529,7 +510,7 @@ export class Promotion {
     warnings: readonly string[],
   ): Promise<void> {
     this.#step('opening', `opening epoch ${vote.epoch.number}`);
-    const outcome = await this.#coordinator.succeed({
+    const outcome = await this.shared.coordinator.succeed({
       kind,
       epoch: vote.epoch,
       peers: [...answers.values()],
@@ -547,7 +528,7 @@ export class Promotion {
   }
 
   #reportPromoted(kind: PromotionKind, lost: PromotionOutcome['lost'], warnings: readonly string[]): void {
-    const own = this.#facts.peerState();
+    const own = this.shared.facts.peerState();
     const epoch = own.history.current;
     if (epoch === undefined) throw new ShiplogError('not-ready', 'this node holds no data');
     const position = formatPosition({
@@ -568,19 +549,19 @@ export class Promotion {
   }
 
   #step(step: PromotionStep, message: string): void {
-    this.#dependencies.logger.info('promotion', { step, detail: message });
+    this.shared.logger.info('promotion', { step, detail: message });
     this.#emit({ type: 'step', step, message });
   }
 
   #refusalFrom(error: unknown): PromotionRefusal {
     const command = isShiplogError(error, 'promotion-under-way')
-      ? `${COMMANDS.promote} ${this.#facts.peerState().url}`
+      ? `${COMMANDS.promote} ${this.shared.facts.peerState().url}`
       : null;
     return { code: codeOf(error), message: messageOf(error), betterUrl: null, command };
   }
 
   #refuse(refusal: PromotionRefusal): void {
-    this.#dependencies.logger.warn('the promotion was refused', {
+    this.shared.logger.warn('the promotion was refused', {
       code: refusal.code,
       reason: refusal.message,
     });

@@ -2,69 +2,41 @@
 import { type ShiplogError, isDiskFull } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { ClusterTime } from '../../storage/table/expiry/cluster-time.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import type { CurrentGeneration } from '../current-generation.ts';
-import type { PromotionCoordinator } from './promotion-coordinator.ts';
-import type { Fencing } from '../following/fencing.ts';
+import { Component } from '../component.ts';
+import type { Coordination } from '../coordination.ts';
 import { fulfilVotes } from '../votes/fulfil-votes.ts';
-import type { AnnouncedPosition, VoteBook } from '../votes/vote-book.ts';
-import type { FullDiskPolicy } from '../full-disk-policy.ts';
-import type { Member, MemberList } from '../membership/member-list.ts';
-import type { ReplicaRole } from '../membership/replica-role.ts';
-import type { NodeIdChange } from '../node-id-change.ts';
-import type { Role } from '../role.ts';
+import type { AnnouncedPosition } from '../votes/vote-book.ts';
+import type { Member } from '../membership/member-list.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
-import type { UpstreamAddress } from '../replication/upstream-address.ts';
-import type { UpstreamLink, UpstreamListener } from '../replication/upstream-link.ts';
+import type { UpstreamListener } from '../replication/upstream-link.ts';
 
-export interface UpstreamEventsOptions {
-  readonly node: ClusterOptions;
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  readonly members: MemberList;
-  readonly book: VoteBook;
-  readonly time: ClusterTime;
-  readonly role: Role;
-  readonly generation: Pick<CurrentGeneration, 'engine'>;
-  readonly upstream: Pick<UpstreamLink, 'start' | 'confirm' | 'noteRefused'>;
-  readonly upstreamAddress: UpstreamAddress;
-  readonly replicaRole: Pick<ReplicaRole, 'isIn' | 'isReadReplica'>;
-  readonly fencing: Pick<Fencing, 'diverge'>;
-  readonly idChange: NodeIdChange;
-  readonly fullDisk: FullDiskPolicy;
-  readonly coordinator: Pick<PromotionCoordinator, 'peers' | 'wake' | 'changeUnderWay' | 'exclusively'>;
+interface UpstreamEventsDependencies extends Coordination {
   readonly onHeartbeat: (heartbeat: HeartbeatFrame) => void;
 }
 
-export class UpstreamEvents implements UpstreamListener {
-  readonly #options: UpstreamEventsOptions;
+export class UpstreamEvents extends Component<UpstreamEventsDependencies> implements UpstreamListener {
   /** The latest member list, until a heartbeat straight from the primary confirms it (see `onMembers`). */
   #unconfirmedList: readonly Member[] | undefined = [];
   /** According to the last heartbeat. */
   #primaryNodeId: string | undefined;
   // Every heartbeat retries these two steps, so a lasting failure is logged only once.
-  readonly #positionSaveFailure: LogOnce;
-  readonly #voteRemovalFailure: LogOnce;
-
-  constructor(options: UpstreamEventsOptions) {
-    const { logger } = options.node;
-    this.#options = options;
-    this.#positionSaveFailure = new LogOnce(logger, 'what the primary announced could not be written down');
-    this.#voteRemovalFailure = new LogOnce(
-      logger,
-      'the vote for a promotion that has succeeded could not be removed',
-    );
-  }
+  readonly #positionSaveFailure = new LogOnce(
+    this.shared.logger,
+    'what the primary announced could not be written down',
+  );
+  readonly #voteRemovalFailure = new LogOnce(
+    this.shared.logger,
+    'the vote for a promotion that has succeeded could not be removed',
+  );
 
   /**
    * Saves the primary's position if it is ahead of this log. In a later promotion, that position shows how
    * many operations this replica lacks.
    */
   onHeartbeat(heartbeat: HeartbeatFrame): void {
-    const { book, time, role, generation } = this.#options;
+    const { book, time, role, generation } = this.shared;
     const { epoch, lsn, path } = heartbeat;
-    this.#options.onHeartbeat(heartbeat);
+    this.shared.onHeartbeat(heartbeat);
     // `path` lists the nodes that the heartbeat has passed, from the primary on. If it is empty, the time is
     // not a primary's.
     if (path.length > 0) {
@@ -96,7 +68,7 @@ export class UpstreamEvents implements UpstreamListener {
 
   /** Resolves with false if the save fails. */
   async #savePrimaryPosition(position: AnnouncedPosition): Promise<boolean> {
-    const { book, members } = this.#options;
+    const { book, members } = this.shared;
     try {
       // Save the member list before a new primary's id. Once that id is saved, a failover assumes that this
       // primary has failed, and does not ask it for the list.
@@ -111,12 +83,12 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   onHistoryChanged(): void {
-    this.#options.role.changes.fire();
+    this.shared.role.changes.fire();
     this.#removeFulfilledVotes();
   }
 
   #removeFulfilledVotes(): void {
-    const { book, generation } = this.#options;
+    const { book, generation } = this.shared;
     // A failure is harmless, because the next heartbeat retries.
     void fulfilVotes(book, generation.engine).then(
       () => this.#voteRemovalFailure.end(),
@@ -137,7 +109,7 @@ export class UpstreamEvents implements UpstreamListener {
    * node joins, it therefore leaves itself out of its saved list until a heartbeat has confirmed the members.
    */
   onMembers(list: readonly Member[]): void {
-    const { directory, members, replicaRole } = this.#options;
+    const { directory, members, replicaRole } = this.shared;
     const { nodeId } = directory.identity;
     const isMember = !replicaRole.isReadReplica && replicaRole.isIn(list);
     const isListed = members.all.length === 0 || members.all.some((member) => member.nodeId === nodeId);
@@ -155,13 +127,13 @@ export class UpstreamEvents implements UpstreamListener {
 
   async #adoptConfirmed(list: readonly Member[]): Promise<void> {
     this.#unconfirmedList = undefined;
-    if (JSON.stringify(list) !== JSON.stringify(this.#options.members.all)) await this.#replaceMembers(list);
+    if (JSON.stringify(list) !== JSON.stringify(this.shared.members.all)) await this.#replaceMembers(list);
   }
 
   async #replaceMembers(list: readonly Member[]): Promise<void> {
     // An empty list comes from a wiped upstream, and says nothing about the real membership.
     if (list.length === 0) return;
-    const { members, role, upstream, fullDisk } = this.#options;
+    const { members, role, upstream, fullDisk } = this.shared;
     try {
       const isSaved = await fullDisk.trySave('save the list of members', () => members.replace(list));
       // Tell the primary at once, because a new member counts toward acknowledging writes only when it is
@@ -173,12 +145,12 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   onRefused(error: ShiplogError): void {
-    const { node, role, upstream, fencing, coordinator } = this.#options;
+    const { logger, role, upstream, fencing, coordinator } = this.shared;
     if (role.state !== 'following') return;
     if (coordinator.changeUnderWay !== undefined && error.code === 'position-gone') return;
     switch (error.code) {
       case 'position-gone':
-        node.logger.warn("the upstream no longer has this node's position: fetching a snapshot", {
+        logger.warn("the upstream no longer has this node's position: fetching a snapshot", {
           reason: error.message,
         });
         return role.apply('position-gone');
@@ -186,7 +158,7 @@ export class UpstreamEvents implements UpstreamListener {
       case 'follower-ahead':
         upstream.noteRefused();
         // The coordinator compares the epoch histories of all members, to decide which log is wrong.
-        node.logger.warn('the upstream has another history', { code: error.code, reason: error.message });
+        logger.warn('the upstream has another history', { code: error.code, reason: error.message });
         return coordinator.wake();
       case 'duplicate-node':
         upstream.noteRefused();
@@ -205,7 +177,7 @@ export class UpstreamEvents implements UpstreamListener {
    * two data directories must be a copy.
    */
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
-    const { role, generation, upstream, upstreamAddress, idChange, coordinator } = this.#options;
+    const { role, generation, upstream, upstreamAddress, idChange, coordinator } = this.shared;
     const url = upstreamAddress.url!;
     // A node whose upstream URL leads back to itself is refused as a duplicate too. A new id would not fix
     // that.

@@ -5,13 +5,13 @@
 import type { TableFinding } from '../../protocol/digest-point.ts';
 import type { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { Component } from '../component.ts';
+import type { NodeBase } from '../node-base.ts';
 import { LogReceiver, type ReceiverStatus } from './log-receiver.ts';
 import type { LogSink } from './log-sink.ts';
-import type { Member, MemberList } from '../membership/member-list.ts';
-import type { ReplicaRole } from '../membership/replica-role.ts';
+import type { Member } from '../membership/member-list.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
 import type { LongLeases } from '../read-leases/long-leases.ts';
 import { SUCCESSOR_WAIT_MS } from '../read-leases/step-lease.ts';
 
@@ -27,16 +27,11 @@ export interface UpstreamListener {
   onRefused(error: ShiplogError): void;
 }
 
-export interface UpstreamLinkOptions {
-  readonly node: ClusterOptions;
-  readonly nodeId: () => string;
-  readonly members: MemberList;
+interface UpstreamLinkDependencies extends NodeBase {
   /** This is present if the node has an arbiter. */
   readonly longLeases?: LongLeases | undefined;
-  readonly replicaRole: ReplicaRole;
   readonly listener: () => UpstreamListener;
   readonly onMinAppliedLsn: () => void;
-  readonly onFailed: (error: unknown) => void;
 }
 
 /** A failover is expected to be over this long after `failoverAfterMs`. */
@@ -44,8 +39,7 @@ const FAILOVER_MS_MAX = 5_000;
 /** A replica that gets no lease within this time may never get one, as on a slow link. */
 const FIRST_LEASE_MS_MAX = 3_000;
 
-export class UpstreamLink {
-  readonly #options: UpstreamLinkOptions;
+export class UpstreamLink extends Component<UpstreamLinkDependencies> {
   #receiver: LogReceiver | undefined;
   /**
    * The monotonic time at which the upstream node last refused to stream to this node, because their logs
@@ -56,21 +50,16 @@ export class UpstreamLink {
   #lastInStep: HeartbeatFrame | undefined;
   /** The monotonic time until which this process expects its first lease. Undefined before the first heartbeat. */
   #firstLeaseDueMs: number | undefined;
-  #grantedMs: number;
+  #grantedMs = this.#nowMs();
   #primaryHeartbeatMs = Number.NEGATIVE_INFINITY;
   #heldLsn = Number.POSITIVE_INFINITY;
   /** The monotonic time at which `#heldLsn` stops counting. */
   #heldUntilMs = 0;
 
-  constructor(options: UpstreamLinkOptions) {
-    this.#options = options;
-    this.#grantedMs = this.#nowMs();
-  }
-
   /** Opens a stream from `url`, unless a stream is already open or connecting. */
   start(url: string, engine: Engine): void {
     if (this.#receiver !== undefined) return;
-    const { node, nodeId, members, replicaRole, listener, onFailed } = this.#options;
+    const { node, directory, members, role, replicaRole, listener } = this.shared;
     const { environment, logger, metrics, name, advertiseUrl } = node;
     this.#receiver = new LogReceiver({
       ...environment,
@@ -79,12 +68,12 @@ export class UpstreamLink {
       upstreamUrl: url,
       sink: this.#sinkOf(engine),
       clusterId: engine.clusterId,
-      nodeId: nodeId(),
+      nodeId: directory.identity.nodeId,
       nodeName: name,
       advertiseUrl,
       version: node.version,
       neverTakesOver: node.neverTakesOver,
-      longLeases: this.#options.longLeases,
+      longLeases: this.shared.longLeases,
       onGrant: () => {
         this.#grantedMs = this.#nowMs();
         this.notePrimaryAlive();
@@ -92,7 +81,7 @@ export class UpstreamLink {
       onMembers: (list) => listener().onMembers(list),
       onMinAppliedLsn: (heldLsn) => {
         this.#noteHeld(heldLsn);
-        this.#options.onMinAppliedLsn();
+        this.shared.onMinAppliedLsn();
       },
       members,
       clockAheadMs: () => engine.timeOfDay.reportedAheadMs,
@@ -107,7 +96,7 @@ export class UpstreamLink {
         this.#receiver = undefined;
         listener().onRefused(error);
       },
-      onFailed,
+      onFailed: (error) => role.fail(error),
     });
     this.#receiver.start();
   }
@@ -125,8 +114,8 @@ export class UpstreamLink {
   }
 
   #sinkOf(engine: Engine): LogSink {
-    const { arbiter, streamEarly = true, neverTakesOver = false } = this.#options.node;
-    const { replicaRole } = this.#options;
+    const { arbiter, streamEarly = true, neverTakesOver = false } = this.shared.node;
+    const { replicaRole } = this.shared;
     return {
       get end() {
         return engine.wal.end;
@@ -154,7 +143,7 @@ export class UpstreamLink {
         // Only a control record can change the history.
         if (sources.every(({ control }) => control === undefined)) return committing;
         return committing.then(() => {
-          if (engine.history !== history) this.#options.listener().onHistoryChanged();
+          if (engine.history !== history) this.shared.listener().onHistoryChanged();
         });
       },
     };
@@ -162,12 +151,12 @@ export class UpstreamLink {
 
   #onHeartbeat(heartbeat: HeartbeatFrame): void {
     this.#lastHeartbeat = heartbeat;
-    const mayGetLease = heartbeat.path.length === 1 && !this.#options.replicaRole.isReadReplica;
+    const mayGetLease = heartbeat.path.length === 1 && !this.shared.replicaRole.isReadReplica;
     this.#firstLeaseDueMs ??= mayGetLease ? this.#nowMs() + FIRST_LEASE_MS_MAX : Number.NEGATIVE_INFINITY;
     if (heartbeat.path.length === 1) this.#primaryHeartbeatMs = this.#nowMs();
     if (heartbeat.path.length === 1) this.notePrimaryAlive();
     this.#noteHeld(heartbeat.heldLsn);
-    this.#options.listener().onHeartbeat(heartbeat);
+    this.shared.listener().onHeartbeat(heartbeat);
   }
 
   /** Call this at each sign of life that comes straight from a primary. */
@@ -194,7 +183,7 @@ export class UpstreamLink {
 
   #noteHeld(lsn = Number.POSITIVE_INFINITY): void {
     if (lsn < 0) return;
-    const { failoverAfterMs = LIMITS.failoverAfterMs } = this.#options.node;
+    const { failoverAfterMs = LIMITS.failoverAfterMs } = this.shared.node;
     this.#heldLsn = lsn;
     this.#heldUntilMs = this.#nowMs() + failoverAfterMs + FAILOVER_MS_MAX;
   }
@@ -231,7 +220,7 @@ export class UpstreamLink {
    * grant. The start of this process counts as a grant, because the previous one may just have received one.
    */
   get promisedUntilMs(): number {
-    return Math.max(this.#grantedMs + SUCCESSOR_WAIT_MS, this.#options.longLeases?.promisedUntilMs ?? 0);
+    return Math.max(this.#grantedMs + SUCCESSOR_WAIT_MS, this.shared.longLeases?.promisedUntilMs ?? 0);
   }
 
   /** Returns the monotonic time of the last heartbeat or grant that came straight from a primary. */
@@ -254,7 +243,7 @@ export class UpstreamLink {
    * Returns Infinity if this replica need not wait for another replica, for example in a cluster of two.
    */
   get minAppliedLsn(): number {
-    return this.#receiver === undefined || this.#options.members.all.length <= 2
+    return this.#receiver === undefined || this.shared.members.all.length <= 2
       ? Number.POSITIVE_INFINITY
       : this.#receiver.minAppliedLsn;
   }
@@ -294,7 +283,7 @@ export class UpstreamLink {
   }
 
   #nowMs(): number {
-    return this.#options.node.environment.clock.monotonicMs();
+    return this.shared.clock.monotonicMs();
   }
 }
 

@@ -1,16 +1,11 @@
 /** Writes the salvage files of a running node, and knows which of them wait for an operator. */
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
+import { Component } from '../component.ts';
+import type { NodeBase } from '../node-base.ts';
 import { pruneUnacknowledged, salvageNames } from './salvage-directory.ts';
 import { NO_GENERATION, UNACKNOWLEDGED_DIRECTORY } from './salvage-file.ts';
 import { writeSalvage } from './salvage-writer.ts';
-
-export interface SalvageKeeperOptions {
-  readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
-  readonly directory: Pick<DataDirectory, 'path' | 'identity' | 'current'>;
-}
 
 export interface SalvageChoices {
   /** The primary's first epoch after the fork, if known. */
@@ -20,13 +15,8 @@ export interface SalvageChoices {
   readonly isUnacknowledged: boolean;
 }
 
-export class SalvageKeeper {
-  readonly #options: SalvageKeeperOptions;
+export class SalvageKeeper extends Component<NodeBase> {
   #pending: readonly string[] = [];
-
-  constructor(options: SalvageKeeperOptions) {
-    this.#options = options;
-  }
 
   /** The names of the files that wait for an operator. The names are cached, and `list` refreshes them. */
   get pending(): readonly string[] {
@@ -34,8 +24,8 @@ export class SalvageKeeper {
   }
 
   async list(): Promise<void> {
-    const { node, directory } = this.#options;
-    this.#pending = await salvageNames(node.environment.disk, directory.path);
+    const { environment, directory } = this.shared;
+    this.#pending = await salvageNames(environment.disk, directory.path);
   }
 
   /** Saves the engine's operations after `forkLsn`. It throws as `writeSalvage` does. */
@@ -44,8 +34,8 @@ export class SalvageKeeper {
     forkLsn: number,
     { openedEpoch, keepsGeneration, isUnacknowledged }: SalvageChoices,
   ): Promise<void> {
-    const { node, directory } = this.#options;
-    const { disk, clock } = node.environment;
+    const { environment, logger, directory } = this.shared;
+    const { disk, clock } = environment;
     const reason = directory.identity.fence?.reason;
     const name = await writeSalvage({
       disk,
@@ -65,13 +55,13 @@ export class SalvageKeeper {
     });
     const range = { afterLsn: forkLsn, throughLsn: engine.wal.end.lsn };
     if (isUnacknowledged) {
-      node.logger.info('operations that were never acknowledged were set aside', {
+      logger.info('operations that were never acknowledged were set aside', {
         file: `salvage/${UNACKNOWLEDGED_DIRECTORY}/${name}`,
         ...range,
       });
       await pruneUnacknowledged(disk, directory.path, name);
     } else {
-      node.logger.warn('operations that are in no surviving history were set aside', {
+      logger.warn('operations that are in no surviving history were set aside', {
         file: `salvage/${name}`,
         ...range,
       });

@@ -23,41 +23,19 @@
  */
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { CurrentGeneration } from '../../cluster/current-generation.ts';
-import type { PromotionCoordinator } from '../../cluster/promotion/promotion-coordinator.ts';
+import { Component } from '../../cluster/component.ts';
+import type { NodeState } from '../../cluster/node-state.ts';
 import type { PeerState } from '../../cluster/peers/peer-state.ts';
-import type { MemberList } from '../../cluster/membership/member-list.ts';
-import type { NodeIdChange } from '../../cluster/node-id-change.ts';
-import type { UpstreamAddress } from '../../cluster/replication/upstream-address.ts';
 import { isEnding } from '../../cluster/role-machine.ts';
-import type { Role } from '../../cluster/role.ts';
 import { sleep } from '../../env/time/clock.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { NodeOptions } from '../node-options.ts';
+import type { ClusterComponents } from '../assemble-cluster.ts';
 import { type RivalCluster, RivalClusterSearch, runsOtherCluster } from './rival-cluster.ts';
 
 /** Two nodes with the same backup get this many polls, in which one may become the other's replica by `follow`. */
 const SAME_BACKUP_POLLS = 10;
 
-export interface RestoredPrimaryOptions {
-  readonly node: NodeOptions;
-  readonly directory: DataDirectory;
-  readonly members: MemberList;
-  readonly role: Role;
-  readonly generation: Pick<CurrentGeneration, 'engine' | 'untilIdle' | 'close'>;
-  readonly upstreamAddress: Pick<UpstreamAddress, 'begin'>;
-  readonly idChange: NodeIdChange;
-  readonly coordinator: Pick<PromotionCoordinator, 'peers' | 'exclusivelySoon'>;
-}
-
 /** Returns true for a primary in its first epoch since a restore, whose `follow` names another node. */
-export function isRestoredWithFollow({
-  node,
-  directory,
-  generation,
-}: Pick<RestoredPrimaryOptions, 'node' | 'directory'> & {
-  readonly generation: Pick<CurrentGeneration, 'engine'>;
-}): boolean {
+export function isRestoredWithFollow({ node, directory, generation }: NodeState): boolean {
   const { identity, current } = directory;
   if (node.follow === undefined || node.follow === node.advertiseUrl) return false;
   // A replica may be promoted right after it installs a snapshot. Its log then looks like the log of a
@@ -67,16 +45,14 @@ export function isRestoredWithFollow({
   return generation.engine?.history.current?.firstLsn === current.base.lsn + 1;
 }
 
-export class RestoredPrimary {
-  readonly #options: RestoredPrimaryOptions;
+export class RestoredPrimary extends Component<ClusterComponents> {
   readonly #stopping = new AbortController();
-  readonly #rivals: RivalClusterSearch;
+  readonly #rivals = new RivalClusterSearch(
+    this.shared.node,
+    this.shared.coordinator.peers,
+    this.#stopping.signal,
+  );
   #polling: Promise<unknown> = Promise.resolve();
-
-  constructor(options: RestoredPrimaryOptions) {
-    this.#options = options;
-    this.#rivals = new RivalClusterSearch(options.node, options.coordinator.peers, this.#stopping.signal);
-  }
 
   /**
    * Drops this node's data if the peer at `follow` was restored from the same backup. Otherwise looks for a
@@ -92,14 +68,14 @@ export class RestoredPrimary {
   }
 
   async #yieldToFollowed(): Promise<boolean> {
-    if (!isRestoredWithFollow(this.#options)) return false;
+    if (!isRestoredWithFollow(this.shared)) return false;
     const other = await this.#findOtherCluster();
-    if (this.#options.role.state !== 'starting') return false;
+    if (this.shared.role.state !== 'starting') return false;
     if (other !== undefined && this.#hasSameBackup(other)) {
       await this.#becomeReplica();
       return true;
     }
-    const { logger, follow } = this.#options.node;
+    const { logger, follow } = this.shared.node;
     if (other !== undefined && this.#isUnused) throw this.#unrelatedClusterError();
     logger.warn(
       'this node is the primary of a restored backup: follow in the configuration is ignored ' +
@@ -112,7 +88,7 @@ export class RestoredPrimary {
   /** Keeps repeating the checks of `yieldAtStart`. Does nothing unless this node is a restored primary. */
   start(): void {
     this.#polling = Promise.all([this.#poll(), this.#watchForRival()]).catch((error: unknown) => {
-      if (!this.#stopping.signal.aborted) this.#options.role.fail(error);
+      if (!this.#stopping.signal.aborted) this.shared.role.fail(error);
     });
   }
 
@@ -122,9 +98,9 @@ export class RestoredPrimary {
   }
 
   async #poll(): Promise<void> {
-    const { clock } = this.#options.node.environment;
+    const { clock } = this.shared;
     let sightingCount = 0;
-    while (isRestoredWithFollow(this.#options)) {
+    while (isRestoredWithFollow(this.shared)) {
       await sleep(clock, LIMITS.heartbeatIntervalMs, this.#stopping.signal);
       const other = await this.#findOtherCluster();
       if (other === undefined || !this.#isLeading || !this.#hasSameBackup(other)) {
@@ -134,13 +110,13 @@ export class RestoredPrimary {
       sightingCount += 1;
       if (sightingCount < this.#sightingsBeforeYielding(other)) continue;
       const change = { kind: 'other', activity: 'becoming a replica' } as const;
-      await this.#options.coordinator.exclusivelySoon(change, () => this.#stepDown()).catch(unlessBusy);
+      await this.shared.coordinator.exclusivelySoon(change, () => this.#stepDown()).catch(unlessBusy);
     }
   }
 
   /** The other cluster may have been down or unreachable when this node started. */
   async #watchForRival(): Promise<void> {
-    const { clock } = this.#options.node.environment;
+    const { clock } = this.shared;
     let sightingCount = 0;
     while (this.#looksForRival) {
       await sleep(clock, LIMITS.heartbeatIntervalMs, this.#stopping.signal);
@@ -154,14 +130,14 @@ export class RestoredPrimary {
 
   async #findRival(): Promise<RivalCluster | undefined> {
     if (!this.#looksForRival) return undefined;
-    const rival = await this.#rivals.find(this.#options.directory.current!.clusterId);
+    const rival = await this.#rivals.find(this.shared.directory.current!.clusterId);
     // A replica may have joined during the search.
     return this.#looksForRival ? rival : undefined;
   }
 
   /** True while this node has peers or an arbiter, and is alone in the epoch that its restore has begun. */
   get #looksForRival(): boolean {
-    const { node, directory, generation, role } = this.#options;
+    const { node, directory, generation, role } = this.shared;
     if (isEnding(role.state) || (node.peers.length === 0 && node.arbiter === undefined)) return false;
     const epoch = generation.engine?.history.current;
     const isRestored = epoch !== undefined && epoch.number === directory.current?.firstEpochNumber;
@@ -171,13 +147,13 @@ export class RestoredPrimary {
   /** A node can't see its peer's options. But the nodes of a cluster with `firstPrimary` don't use `follow`. */
   #mayResolveByFollow({ peer }: RivalCluster): boolean {
     if (peer === undefined || !this.#hasSameBackup(peer)) return false;
-    const peerMayFollow = this.#options.node.firstPrimary === undefined && peer.members.length <= 1;
-    return peerMayFollow || isRestoredWithFollow(this.#options);
+    const peerMayFollow = this.shared.node.firstPrimary === undefined && peer.members.length <= 1;
+    return peerMayFollow || isRestoredWithFollow(this.shared);
   }
 
   /** Returns the state of the peer at `follow`, if it belongs to another running cluster. */
   async #findOtherCluster(): Promise<PeerState | undefined> {
-    const { node, generation, coordinator } = this.#options;
+    const { node, generation, coordinator } = this.shared;
     const { engine } = generation;
     const [peer] = (await coordinator.peers.askStates([node.follow!])).values();
     return peer !== undefined && runsOtherCluster(peer, engine?.clusterId) ? peer : undefined;
@@ -188,24 +164,24 @@ export class RestoredPrimary {
    * that epoch ends with the same LSN and log checksum.
    */
   #hasSameBackup({ history }: PeerState): boolean {
-    const backup = this.#options.directory.current!;
+    const backup = this.shared.directory.current!;
     const lastEpoch = backup.history.current;
     const theirs = lastEpoch === undefined ? undefined : history.find(lastEpoch.id);
     return theirs?.lastLsn === backup.base.lsn && theirs.endChain === backup.base.chain;
   }
 
   get #isLeading(): boolean {
-    return this.#options.role.state === 'primary' && isRestoredWithFollow(this.#options);
+    return this.shared.role.state === 'primary' && isRestoredWithFollow(this.shared);
   }
 
   /** Returns true if, since the restore, no replica has joined and no client has written anything. */
   get #isUnused(): boolean {
-    const { directory, generation } = this.#options;
+    const { directory, generation } = this.shared;
     return this.#isAlone && generation.engine!.wal.end.lsn === directory.current!.base.lsn + 1;
   }
 
   get #isAlone(): boolean {
-    const { directory, members } = this.#options;
+    const { directory, members } = this.shared;
     return members.all.every(({ nodeId }) => nodeId === directory.identity.nodeId);
   }
 
@@ -214,35 +190,35 @@ export class RestoredPrimary {
    * fewer sightings in a row. In a tie, the node with the greater cluster id does.
    */
   #sightingsBeforeYielding(other: PeerState): number {
-    const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
+    const hasGreaterId = this.shared.generation.engine!.clusterId > other.clusterId!;
     return (this.#isUnused ? 1 : 5) + (hasGreaterId ? 0 : 2);
   }
 
   async #stepDown(): Promise<void> {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
-    this.#options.role.apply('superseded');
+    this.shared.role.apply('superseded');
     // `#becomeReplica` looks for writes in the log, and would overlook one that is still in progress.
-    await this.#options.generation.untilIdle();
+    await this.shared.generation.untilIdle();
     await this.#becomeReplica();
-    if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');
+    if (!isEnding(this.shared.role.state)) this.shared.role.apply('reseed');
   }
 
   /** Drops the restored data. Nothing is lost: the peer has the same backup, and this node is unused. */
   async #becomeReplica(): Promise<void> {
     if (!this.#isUnused) throw this.#twoPrimariesError();
-    const { node, directory, members } = this.#options;
+    const { node, directory, members } = this.shared;
     const formerNodeId = directory.identity.nodeId;
     const reason = `${node.follow}, which follow names, was restored from the same backup`;
-    await this.#options.generation.close(reason);
-    await this.#options.idChange.takeNewId(reason);
-    await this.#options.upstreamAddress.begin(node.follow!);
+    await this.shared.generation.close(reason);
+    await this.shared.idChange.takeNewId(reason);
+    await this.shared.upstreamAddress.begin(node.follow!);
     await directory.dropCurrent();
     await members.remove(formerNodeId);
   }
 
   #twoPrimariesError(): ShiplogError {
-    const { node, directory } = this.#options;
+    const { node, directory } = this.shared;
     return new ShiplogError(
       'bad-config',
       `this node and ${node.follow}, which follow names, were restored from the same backup as two ` +
@@ -252,7 +228,7 @@ export class RestoredPrimary {
   }
 
   #secondPrimaryError({ clusterId, evidence }: RivalCluster): ShiplogError {
-    const { path } = this.#options.directory;
+    const { path } = this.shared.directory;
     return new ShiplogError(
       'bad-config',
       `this node would be a second primary: ${path} holds a restored backup, which makes a new cluster, ` +
@@ -263,7 +239,7 @@ export class RestoredPrimary {
   }
 
   #unrelatedClusterError(): ShiplogError {
-    const { node, directory } = this.#options;
+    const { node, directory } = this.shared;
     return new ShiplogError(
       'bad-config',
       `${directory.path} holds a restored backup, which makes a new cluster, but follow names ` +

@@ -2,10 +2,8 @@ import { expect } from 'chai';
 import { Broadcast } from '../../../lib/base/async/broadcast.ts';
 import { assert, messageOf } from '../../../lib/base/errors.ts';
 import { ControlLoop } from '../../../lib/cluster/control/control-loop.ts';
-import {
-  type ManualFailoverDependencies,
-  manualFailover,
-} from '../../../lib/cluster/promotion/manual-failover.ts';
+import type { NodeControls } from '../../../lib/cluster/node-controls.ts';
+import { manualFailover } from '../../../lib/cluster/promotion/manual-failover.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -18,7 +16,7 @@ describe('the control loop', () => {
       logger: SILENT_LOGGER,
       role: { state: 'following', fail: (error) => failures.push(messageOf(error)) },
       coordinator: { poll: () => Promise.reject(new Error('no answer')), news: new Broadcast() },
-      policy: manualFailover({} as ManualFailoverDependencies),
+      policy: manualFailover({} as NodeControls),
       runHousekeeping: () => assert(false, 'a bug'),
     }).start();
     await clock.advance(10);
@@ -38,7 +36,7 @@ describe('the control loop', () => {
       logger: SILENT_LOGGER,
       role: { state: 'following', fail: () => {} },
       coordinator: { poll, news: new Broadcast() },
-      policy: manualFailover({} as ManualFailoverDependencies),
+      policy: manualFailover({} as NodeControls),
       runHousekeeping: () => {},
     }).start();
     await clock.advance(10);

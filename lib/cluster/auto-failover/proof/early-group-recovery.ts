@@ -8,13 +8,11 @@
 import { ShiplogError, isFailedAssertion, messageOf } from '../../../base/errors.ts';
 import { hex32 } from '../../../base/integers.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import { type Transport, readBody } from '../../../env/network/transport.ts';
-import type { Logger } from '../../../env/observe/logger.ts';
-import { type Clock, deadlineAfter } from '../../../env/time/clock.ts';
+import { readBody } from '../../../env/network/transport.ts';
+import { deadlineAfter } from '../../../env/time/clock.ts';
 import { errorFromProblem } from '../../../protocol/problem.ts';
-import type { CurrentGeneration } from '../../current-generation.ts';
-import type { PromotionCoordinator } from '../../promotion/promotion-coordinator.ts';
-import type { NodeFacts } from '../../peers/node-facts.ts';
+import { Component } from '../../component.ts';
+import type { Coordination } from '../../coordination.ts';
 import type { PeerState } from '../../peers/peer-state.ts';
 import { EarlyGroup } from '../../replication/early-group.ts';
 import { type ReceivedFrame, receivedFrame } from '../../replication/received-frame.ts';
@@ -24,25 +22,12 @@ import { StreamDecoder } from '../../replication/stream-protocol.ts';
 const ATTEMPTS_MAX = 8;
 const ANSWER_MS_MAX = 2_000;
 
-export interface EarlyGroupRecoveryDependencies {
-  readonly environment: { readonly transport: Transport; readonly clock: Clock };
-  readonly logger: Logger;
-  readonly facts: NodeFacts;
-  readonly generation: Pick<CurrentGeneration, 'engine'>;
-  readonly coordinator: PromotionCoordinator;
-}
-
-export class EarlyGroupRecovery {
-  readonly #dependencies: EarlyGroupRecoveryDependencies;
+export class EarlyGroupRecovery extends Component<Coordination> {
   #failureCount = 0;
-
-  constructor(dependencies: EarlyGroupRecoveryDependencies) {
-    this.#dependencies = dependencies;
-  }
 
   /** Tries once to append what the holder has beyond this node's log. Fences this node if that can't work. */
   async attempt(holder: PeerState): Promise<void> {
-    const { logger, facts, coordinator } = this.#dependencies;
+    const { logger, facts, coordinator } = this.shared;
     try {
       const activity = `fetching its last write from ${holder.name}`;
       await coordinator.exclusivelySoon({ kind: 'other', activity }, () => this.#recover(holder));
@@ -60,7 +45,7 @@ export class EarlyGroupRecovery {
   }
 
   async #recover(holder: PeerState): Promise<void> {
-    const { logger, facts, generation, coordinator } = this.#dependencies;
+    const { logger, facts, generation, coordinator } = this.shared;
     const frames = await this.#fetchGroup(holder);
     if (facts.state !== 'proving') return;
     if (frames === undefined) return coordinator.fenceBehind(holder);
@@ -87,7 +72,7 @@ export class EarlyGroupRecovery {
 
   /** Reads the holder's log from the end of this node's own, as an anonymous reader that confirms nothing. */
   async *#framesOf(holder: PeerState): AsyncGenerator<ReceivedFrame> {
-    const { environment, facts } = this.#dependencies;
+    const { environment, clock, facts } = this.shared;
     const { end, history } = facts.peerState();
     const query = new URLSearchParams({
       after: String(end.lsn),
@@ -95,7 +80,7 @@ export class EarlyGroupRecovery {
       chain: hex32(end.chain),
     });
     const deadline = deadlineAfter(
-      environment.clock,
+      clock,
       ANSWER_MS_MAX,
       () => new Error(`no answer within ${ANSWER_MS_MAX} ms`),
     );

@@ -2,32 +2,16 @@
  * Keeps a primary that has crashed while it streamed early from giving out a position twice. The primary may
  * stay in its epoch only if no member can have a group that its own log lacks. Otherwise it opens a new epoch.
  */
-import { type Random, randomId } from '../../../env/random.ts';
-import type { DataDirectory } from '../../../storage/directory/data-directory.ts';
+import { randomId } from '../../../env/random.ts';
 import { planClaim } from '../../epochs/claim-plan.ts';
 import { epochNumbersOf, nextEpochNumber } from '../../epochs/epoch-numbers.ts';
-import type { PromotionCoordinator } from '../../promotion/promotion-coordinator.ts';
-import type { NodeFacts } from '../../peers/node-facts.ts';
 import type { PeerState } from '../../peers/peer-state.ts';
 import type { Vote } from '../../votes/vote-book.ts';
-import type { FailoverFile } from '../../record/failover-file.ts';
-import type { LeaderRecordRegister } from '../../record/leader-record-register.ts';
-
-export interface EpochRenewalDependencies {
-  readonly environment: { readonly random: Random };
-  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
-  readonly facts: NodeFacts;
-  readonly coordinator: PromotionCoordinator;
-  readonly file: Pick<FailoverFile, 'formerArbiter' | 'isCopiedSinceBinding'>;
-  readonly register: Pick<LeaderRecordRegister, 'read'>;
-}
+import type { FailoverState } from '../failover-state.ts';
 
 /** Tries once to open a new epoch on a node in the state `proving`. The process must be proven. */
-export async function renewEpoch(
-  dependencies: EpochRenewalDependencies,
-  peers: readonly PeerState[],
-): Promise<void> {
-  const { environment, directory, facts, coordinator, file, register } = dependencies;
+export async function renewEpoch(shared: FailoverState, peers: readonly PeerState[]): Promise<void> {
+  const { environment, directory, facts, coordinator, file, register } = shared;
   // On a copy, or in another arbiter, winning a swap would not show that this node is still the primary.
   const isCopy = directory.isCopy || file.isCopiedSinceBinding(directory.identity);
   if (isCopy || file.formerArbiter !== undefined) return;

@@ -1,27 +1,14 @@
 /** Polls the arbiter for a challenge, and objects if this node knows that the challenger must not lead. */
 import { messageOf } from '../../../base/errors.ts';
-import type { Logger } from '../../../env/observe/logger.ts';
-import type { Clock } from '../../../env/time/clock.ts';
+import { Component } from '../../component.ts';
 import { isPrimary } from '../../peers/find-clone.ts';
-import type { NodeFacts } from '../../peers/node-facts.ts';
 import type { PeerState } from '../../peers/peer-state.ts';
-import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
-import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
-import type { UpstreamLink } from '../../replication/upstream-link.ts';
-import type { Proof } from './proof.ts';
+import type { Challenge } from '../../record/probe-entry.ts';
+import { IDLE_INTERVAL_MS } from '../../record/leader-record-register.ts';
+import type { ProofState } from './proof.ts';
 
 /** An objection that has lost to another write is repeated soon, because the challenge may still stand. */
 const RETRY_MS = 100;
-
-export interface ObjectorDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly facts: Pick<NodeFacts, 'peerState'>;
-  readonly upstream: Pick<UpstreamLink, 'primaryContactMs'>;
-  readonly register: Pick<LeaderRecordRegister, 'known'>;
-  readonly probe: ProbeEntry;
-  readonly proof: Pick<Proof, 'isProven' | 'isPrimaryProven'>;
-}
 
 export interface ObjectionFacts {
   readonly challenge: Challenge;
@@ -32,14 +19,9 @@ export interface ObjectionFacts {
   readonly hearsPrimary: boolean;
 }
 
-export class Objector {
-  readonly #dependencies: ObjectorDependencies;
+export class Objector extends Component<ProofState> {
   /** The latest challenge, and when this node first saw it. */
   #seen: { readonly nonce: string; readonly seenMs: number } | undefined;
-
-  constructor(dependencies: ObjectorDependencies) {
-    this.#dependencies = dependencies;
-  }
 
   /** Returns the time until the next poll is due. */
   async poll(): Promise<number> {
@@ -47,13 +29,13 @@ export class Objector {
       if ((await this.#answer()) === 'conflict') return RETRY_MS;
     } catch (error) {
       // The reads of the leader record report an arbiter that is down.
-      this.#dependencies.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
+      this.shared.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
     }
     return IDLE_INTERVAL_MS;
   }
 
   async #answer(): Promise<'done' | 'conflict'> {
-    const { clock, logger, facts, upstream, register, probe, proof } = this.#dependencies;
+    const { clock, logger, facts, upstream, register, probe, proof } = this.shared;
     const entry = await probe.read();
     const challenge = entry.message;
     // The note says that no primary runs. This one has started without a challenge, or the arbiter was restored.

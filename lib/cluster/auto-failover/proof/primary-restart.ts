@@ -1,22 +1,17 @@
 /** Lets a restarted primary go on once it is proven, and fences it if it is refuted. */
 import { LIMITS } from '../../../base/limits.ts';
-import type { Environment } from '../../../env/environment.ts';
 import { LogOnce } from '../../../env/observe/log-once.ts';
-import type { Logger } from '../../../env/observe/logger.ts';
-import { type Clock, sleep } from '../../../env/time/clock.ts';
+import { sleep } from '../../../env/time/clock.ts';
 import { NO_WRITES_YET } from '../../../protocol/failover-document.ts';
+import { Component } from '../../component.ts';
 import { mayHoldEarlyGroup, membersInDoubt } from '../../peers/early-group-holder.ts';
-import type { Fencing } from '../../following/fencing.ts';
 import type { PeerState } from '../../peers/peer-state.ts';
-import { type PrimaryStartDependencies, lookForRivals } from '../../promotion/primary-start.ts';
-import { type MemberList, namesOf } from '../../membership/member-list.ts';
-import type { EarlyMark } from '../../replication/early-mark.ts';
-import type { Role } from '../../role.ts';
-import type { MemberReports } from '../member-reports.ts';
+import { lookForRivals } from '../../promotion/primary-start.ts';
+import { namesOf } from '../../membership/member-list.ts';
 import type { LeaderRecordKeeper } from '../leader-record-keeper.ts';
-import { EarlyGroupRecovery, type EarlyGroupRecoveryDependencies } from './early-group-recovery.ts';
-import { type EpochRenewalDependencies, renewEpoch } from './epoch-renewal.ts';
-import type { Proof } from './proof.ts';
+import { EarlyGroupRecovery } from './early-group-recovery.ts';
+import { renewEpoch } from './epoch-renewal.ts';
+import type { ProofState } from './proof.ts';
 
 /**
  * A primary whose first decision depends on the holders waits this long for the leader record, which names
@@ -25,40 +20,22 @@ import type { Proof } from './proof.ts';
 const FIRST_READ_MS = 1_500;
 const ASK_AGAIN_MS = 250;
 
-export interface PrimaryRestartDependencies
-  extends PrimaryStartDependencies, EpochRenewalDependencies, EarlyGroupRecoveryDependencies {
-  readonly environment: Environment;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly role: Pick<Role, 'apply'>;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly fencing: Pick<Fencing, 'fence'>;
-  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
-  readonly reports: Pick<MemberReports, 'note'>;
+interface PrimaryRestartDependencies extends ProofState {
   readonly keeper: Pick<LeaderRecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
-  readonly proof: Proof;
-  readonly hasArchive: boolean;
 }
 
-export class PrimaryRestart {
-  readonly #dependencies: PrimaryRestartDependencies;
-  readonly #waiting: LogOnce;
-  readonly #earlyGroup: EarlyGroupRecovery;
-
-  constructor(dependencies: PrimaryRestartDependencies) {
-    this.#dependencies = dependencies;
-    this.#waiting = new LogOnce(dependencies.logger, NO_WRITES_YET);
-    this.#earlyGroup = new EarlyGroupRecovery(dependencies);
-  }
+export class PrimaryRestart extends Component<PrimaryRestartDependencies> {
+  readonly #waiting = new LogOnce(this.shared.logger, NO_WRITES_YET);
+  readonly #earlyGroup = new EarlyGroupRecovery(this.shared);
 
   /** Ends the state `starting`, in which the node has found no rival among these peers. */
   async begin(peers: readonly PeerState[]): Promise<void> {
-    const { clock, facts, role, members, register, reports, keeper, proof } = this.#dependencies;
+    const { clock, facts, role, members, register, reports, keeper, proof } = this.shared;
     for (const peer of peers) reports.note(peer);
     const isAnyAway = members.all.some(
       ({ nodeId }) => nodeId !== facts.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
     );
-    if (isAnyAway || this.#dependencies.hasArchive || this.#earlyGroupHolder(peers) !== undefined) {
+    if (isAnyAway || this.shared.hasArchive || this.#earlyGroupHolder(peers) !== undefined) {
       await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
     }
     if (facts.state !== 'starting') return;
@@ -70,11 +47,11 @@ export class PrimaryRestart {
 
   /** Asks the peers again, and returns the time until the next call is due. */
   async prove(): Promise<number> {
-    const { facts, coordinator, reports, earlyMark } = this.#dependencies;
+    const { facts, coordinator, reports, earlyMark } = this.shared;
     const isServing = facts.state !== 'proving';
     const peers = isServing
       ? await coordinator.peers.askOthers()
-      : await lookForRivals(this.#dependencies, this.#waiting);
+      : await lookForRivals(this.shared, this.#waiting);
     const isUndecided = facts.state === 'proving' || facts.state === 'primary';
     if (peers !== undefined && isUndecided && coordinator.changeUnderWay?.kind !== 'promotion') {
       for (const peer of peers) reports.note(peer);
@@ -88,16 +65,16 @@ export class PrimaryRestart {
   async #resolveEarlyGroup(peers: readonly PeerState[]): Promise<void> {
     const holder = this.#earlyGroupHolder(peers);
     if (holder !== undefined) await this.#earlyGroup.attempt(holder);
-    else if (this.#dependencies.proof.isProven) await renewEpoch(this.#dependencies, peers);
+    else if (this.shared.proof.isProven) await renewEpoch(this.shared, peers);
   }
 
   #earlyGroupHolder(peers: readonly PeerState[]): PeerState | undefined {
-    const own = this.#dependencies.facts.peerState();
+    const own = this.shared.facts.peerState();
     return peers.find((peer) => mayHoldEarlyGroup(own, peer));
   }
 
   #decide(peers: readonly PeerState[]): void {
-    const { facts, fencing, coordinator, keeper, proof } = this.#dependencies;
+    const { facts, fencing, coordinator, keeper, proof } = this.shared;
     if (keeper.stepDownIfReplaced()) return;
     const plan = proof.attempt(peers);
     if (plan.kind === 'refuted') {
@@ -113,7 +90,7 @@ export class PrimaryRestart {
   }
 
   #resumeEpoch(peers: readonly PeerState[]): void {
-    const { facts, role, earlyMark } = this.#dependencies;
+    const { facts, role, earlyMark } = this.shared;
     const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
     if (inDoubt.length > 0) {
       return this.#waiting.note(

@@ -11,36 +11,21 @@
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { DataDirectory } from '../../../storage/directory/data-directory.ts';
-import type { ClusterOptions } from '../../cluster-options.ts';
-import type { NodeFacts } from '../../peers/node-facts.ts';
+import { Component } from '../../component.ts';
 import type { PeerState } from '../../peers/peer-state.ts';
-import type { FailoverFile } from '../../record/failover-file.ts';
 import type { LeaderRecord } from '../../record/leader-record.ts';
-import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
-import type { UpstreamLink } from '../../replication/upstream-link.ts';
+import { IDLE_INTERVAL_MS } from '../../record/leader-record-register.ts';
 import { commitsWrites } from '../../role-machine.ts';
-import type { LeasedReadsApi } from '../../read-leases/leased-reads-api.ts';
-import type { MemberReports } from '../member-reports.ts';
-import { Challenger, type ChallengerDependencies } from './challenger.ts';
+import type { FailoverState } from '../failover-state.ts';
+import { Challenger } from './challenger.ts';
 import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
 
 /** A start-up check ends if `planProof` has not asked for it for this long. */
 const STARTUP_CHECK_IDLE_MS = 10_000;
 
-export interface ProofDependencies extends ChallengerDependencies {
-  readonly node: Pick<ClusterOptions, 'restartGraceMs'>;
-  readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
-  readonly facts: NodeFacts;
-  readonly upstream: Pick<UpstreamLink, 'lastHeartbeat' | 'primaryContactMs'>;
-  readonly step: Pick<LeasedReadsApi, 'isSure'>;
-  readonly file: Pick<FailoverFile, 'isCopiedSinceBinding'>;
-  readonly register: LeaderRecordRegister;
-  readonly reports: Pick<MemberReports, 'latest'>;
-  readonly hasArchive: boolean;
-  /** Resolves with true if the archive has writes that this node's log lacks. */
-  readonly isArchiveAhead: (signal: AbortSignal) => Promise<boolean>;
-  readonly stopping: AbortSignal;
+/** What the parts of automatic failover take that are created after `Proof`. */
+export interface ProofState extends FailoverState {
+  readonly proof: Proof;
 }
 
 /**
@@ -55,18 +40,13 @@ interface StartupCheck {
   archive: Finding;
 }
 
-export class Proof {
+export class Proof extends Component<FailoverState> {
   /** Fires when this process has become proven, or a start-up check has begun. */
   readonly changes = new Broadcast();
-  readonly #dependencies: ProofDependencies;
   #isProven = false;
   #sampledRecord: LeaderRecord | null = null;
   #startupCheck: StartupCheck | undefined;
   #plan: ProofPlan | undefined;
-
-  constructor(dependencies: ProofDependencies) {
-    this.#dependencies = dependencies;
-  }
 
   get isProven(): boolean {
     return this.#isProven;
@@ -74,7 +54,7 @@ export class Proof {
 
   /** True if the primary that this node has last heard says that it is proven. */
   get isPrimaryProven(): boolean {
-    const { upstream, reports } = this.#dependencies;
+    const { upstream, reports } = this.shared;
     const primaryId = upstream.lastHeartbeat?.path[0];
     return primaryId !== undefined && reports.latest(primaryId)?.isProven === true;
   }
@@ -95,7 +75,7 @@ export class Proof {
 
   /** Updates the proof from the node's state. Call it several times a second, and when the role changes. */
   sample(): void {
-    const { facts, register, step } = this.#dependencies;
+    const { facts, register, step } = this.shared;
     // A replica loses its proof when the leader record drops it from the holders. A clone with the same node
     // id could become a holder next. This process would then find its id in the record, but lack acknowledged
     // writes.
@@ -113,7 +93,7 @@ export class Proof {
    * primary.
    */
   #isWanted({ wantedMs }: StartupCheck): boolean {
-    const { facts, upstream } = this.#dependencies;
+    const { facts, upstream } = this.shared;
     const hearsPrimary = facts.state === 'following' && upstream.primaryContactMs > wantedMs;
     return !hearsPrimary && this.#nowMs() - wantedMs <= STARTUP_CHECK_IDLE_MS;
   }
@@ -132,7 +112,7 @@ export class Proof {
    * enough.
    */
   attempt(peers: readonly PeerState[]): ProofPlan {
-    const { node, directory, facts, file, register, hasArchive } = this.#dependencies;
+    const { node, directory, facts, file, register, hasArchive } = this.shared;
     const record = register.known;
     if (this.#isProven || record === null) return { kind: 'proven' };
     if (this.#plan?.kind === 'refuted') return this.#plan;
@@ -160,7 +140,7 @@ export class Proof {
       this.#startupCheck.wantedMs = nowMs;
       return;
     }
-    const challenger = new Challenger(this.#dependencies);
+    const challenger = new Challenger(this.shared);
     this.#startupCheck = { challenger, beganMs: nowMs, wantedMs: nowMs, archive: { kind: 'pending' } };
     this.changes.fire();
   }
@@ -173,7 +153,7 @@ export class Proof {
   }
 
   async checkArchive(): Promise<number> {
-    const { isArchiveAhead, stopping } = this.#dependencies;
+    const { isArchiveAhead, stopping } = this.shared;
     const startupCheck = this.#startupCheck;
     if (startupCheck?.archive.kind !== 'pending' && startupCheck?.archive.kind !== 'unavailable') {
       return IDLE_INTERVAL_MS;
@@ -189,6 +169,6 @@ export class Proof {
   }
 
   #nowMs(): number {
-    return this.#dependencies.environment.clock.monotonicMs();
+    return this.shared.clock.monotonicMs();
   }
 }

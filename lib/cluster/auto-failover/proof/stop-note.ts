@@ -6,26 +6,14 @@
  * The note works once. Any challenge replaces it, a running primary erases it, and a new leader record voids it.
  */
 import { messageOf } from '../../../base/errors.ts';
-import type { Arbiter } from '../../../arbiter/arbiter.ts';
-import type { Logger } from '../../../env/observe/logger.ts';
-import type { Clock } from '../../../env/time/clock.ts';
-import type { NodeFacts } from '../../peers/node-facts.ts';
 import type { PeerState } from '../../peers/peer-state.ts';
 import { callArbiter } from '../../record/call-arbiter.ts';
-import type { LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { StopNote } from '../../record/probe-entry.ts';
 import type { Reading } from '../../record/reading.ts';
+import type { FailoverState } from '../failover-state.ts';
 
 /** The note only saves time, so it may not hold up the stop for long. */
 const WRITE_TIMEOUT_MS = 500;
-
-export interface StopNoteDependencies {
-  readonly arbiter: Pick<Arbiter, 'probe'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly facts: Pick<NodeFacts, 'peerState'>;
-  readonly register: Pick<LeaderRecordRegister, 'reading'>;
-}
 
 /** Returns the note that describes this node, or undefined unless the arbiter names it as the primary. */
 export function stopNoteOf({ nodeId, end }: PeerState, reading: Reading): StopNote | undefined {
@@ -34,8 +22,8 @@ export function stopNoteOf({ nodeId, end }: PeerState, reading: Reading): StopNo
 }
 
 /** Call this on a proven node that acknowledges no more writes. Never rejects. */
-export async function leaveStopNote(dependencies: StopNoteDependencies): Promise<void> {
-  const { arbiter, clock, logger, facts, register } = dependencies;
+export async function leaveStopNote(shared: FailoverState): Promise<void> {
+  const { arbiter, clock, logger, facts, register } = shared;
   const note = stopNoteOf(facts.peerState(), register.reading);
   if (note === undefined) return;
   try {

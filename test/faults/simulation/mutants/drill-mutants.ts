@@ -187,7 +187,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/auto-failover/successor-wait.ts',
-        from: 'while (needsSuccessor(dependencies))',
+        from: 'while (needsSuccessor(shared))',
         to: 'while (false)',
       },
     ],

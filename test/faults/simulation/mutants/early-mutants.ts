@@ -6,7 +6,7 @@ import { drillPlan } from './plans.ts';
 const WAL = 'storage/wal/wal.ts';
 const FAILOVER = 'cluster/promotion/promotion-coordinator.ts';
 const TOLERATES_EARLY_GROUP =
-  'if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;';
+  'if (this.shared.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;';
 
 export const EARLY_MUTANTS: readonly Mutant[] = [
   {
@@ -51,7 +51,9 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
     name: 'early-group-fences-its-sender',
     bug: 'needless-outage',
     story: 'a primary takes a replica that has its unsynced group as proof that it has lost data',
-    edits: [{ file: FAILOVER, from: 'if (peer.end.lsn <= this.#facts.streamedLsn) return false;', to: '' }],
+    edits: [
+      { file: FAILOVER, from: 'if (peer.end.lsn <= this.shared.facts.streamedLsn) return false;', to: '' },
+    ],
     plan: drillPlan('replica-restarts-before-the-sync'),
     caughtAt: 1,
   },
@@ -64,7 +66,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
       {
         file: FAILOVER,
         from: TOLERATES_EARLY_GROUP,
-        to: 'if (this.#dependencies.earlyMark.isInherited) return false;',
+        to: 'if (this.shared.earlyMark.isInherited) return false;',
       },
       {
         file: 'cluster/auto-failover/proof/proof-plan.ts',

@@ -145,7 +145,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       {
         file: 'cluster/epochs/epoch-claims.ts',
         from: 'this.#swapIn(swap.judged,',
-        to: "this.#swapIn(await this.#dependencies.register.read().then((fresh) => fresh.kind === 'current' ? fresh : swap.judged),",
+        to: "this.#swapIn(await this.shared.register.read().then((fresh) => fresh.kind === 'current' ? fresh : swap.judged),",
       },
     ],
     plan: RACE_FOR_THE_RECORD,
@@ -253,7 +253,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       {
         file: RECORD_KEEPER,
         from: 'if (!hasVersion(reading)) return false;',
-        to: "if (!hasVersion(reading)) { if (known !== null) this.#dependencies.fencing.fence('superseded', 'no arbiter'); return false; }",
+        to: "if (!hasVersion(reading)) { if (known !== null) this.shared.fencing.fence('superseded', 'no arbiter'); return false; }",
       },
     ],
     plan: { ...DRILLS_ONLY, arbiter: { drills: ['arbiter-away'] } },

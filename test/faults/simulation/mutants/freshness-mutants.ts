@@ -84,7 +84,7 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/promotion/promotion.ts',
-        from: "isReadReplica: this.#facts.replicaRole === 'read-replica',",
+        from: "isReadReplica: this.shared.facts.replicaRole === 'read-replica',",
         to: '',
       },
       {
@@ -94,7 +94,7 @@ export const FRESHNESS_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'cluster/promotion/promotion-requests.ts',
-        from: '!this.#dependencies.members.all.some((member) => member.nodeId === state.nodeId)',
+        from: '!this.shared.members.all.some((member) => member.nodeId === state.nodeId)',
         to: 'false',
       },
     ],

@@ -452,7 +452,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/promotion/promotion-requests.ts',
-        from: '      await this.#dependencies.following.pause();\n      return peerAnswer(',
+        from: '      await this.shared.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
     ],
@@ -526,7 +526,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/promotion/promotion.ts',
-        from: 'epoch: { number, id: randomId(this.#dependencies.environment.random) }',
+        from: 'epoch: { number, id: randomId(this.shared.environment.random) }',
         to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }",
       },
     ],
@@ -550,8 +550,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/promotion/primary-search.ts',
-        from: 'await this.#dependencies.replacement.setAside(forkLsn, primary);',
-        to: 'await this.#dependencies.replacement.setAside(Math.min(end.lsn, primary.end.lsn), primary);',
+        from: 'await this.shared.replacement.setAside(forkLsn, primary);',
+        to: 'await this.shared.replacement.setAside(Math.min(end.lsn, primary.end.lsn), primary);',
       },
       {
         file: 'cluster/bootstrap/bootstrap.ts',
