@@ -2,6 +2,8 @@
  * Both sides of `POST /peer/rows`. A node that rewinds its table names the keys of its tail and the LSN of the
  * fork. The primary answers with the rows of these keys that were last written at or before the fork.
  * A node that repairs a damaged row asks any peer for that key, whenever it was written.
+ *
+ * The route also answers whether a node's table is sound. On the wire, that question is a request without keys.
  */
 import * as v from 'valibot';
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
@@ -36,6 +38,8 @@ const REQUEST = v.object({
   keys: v.pipe(v.array(KEY), v.maxLength(PAGE_KEYS_MAX)),
 });
 
+const SOUNDNESS_QUESTION: RowsRequest = { forkLsn: 0, keys: [] };
+
 const ROW_FIELDS = { key: KEY, lsn: WHOLE_NUMBER, expiresAtMs: v.nullable(WHOLE_NUMBER) };
 
 const ROW = v.union([
@@ -52,10 +56,13 @@ const ANSWER = v.object({
   /** The answer covers this many of the request's first keys. */
   keyCount: WHOLE_NUMBER,
   rows: v.array(ROW),
-  /** The epoch of `end`. A node states it only if it vouches for its rows, which 1.2.0 can't. */
+  /** The epoch of `end`. A node states it only if it vouches for its rows. */
   epochId: v.optional(ID),
-  /** True if the node checks its rows, and knows of no damage. */
-  isSound: v.optional(v.boolean()),
+});
+
+const SOUNDNESS = v.object({
+  /** True if the node knows of no damage in its table. */
+  isSound: v.boolean(),
 });
 
 export interface SharedRows {
@@ -64,17 +71,26 @@ export interface SharedRows {
   readonly readAt: readonly LogPoint[];
 }
 
+type RowsRequest = v.InferOutput<typeof REQUEST>;
 export type RowsAnswer = v.InferOutput<typeof ANSWER>;
+export type Soundness = v.InferOutput<typeof SOUNDNESS>;
+
+/**
+ * Asks the node at `url` whether its table is sound.
+ * @throws ShiplogError, TransportError.
+ */
+export async function askSoundness(calls: PeerCalls, url: string): Promise<Soundness> {
+  const answer = validated(SOUNDNESS, await calls.ask(url, ROWS_PATH, SOUNDNESS_QUESTION, ANSWER_MS_MAX));
+  if (answer === undefined)
+    throw new ShiplogError('peer-protocol', 'the peer did not say whether it is sound');
+  return answer;
+}
 
 /**
  * Sends one request. Its answer covers at least the first key.
  * @throws ShiplogError, TransportError.
  */
-export async function askForRows(
-  calls: PeerCalls,
-  url: string,
-  request: v.InferOutput<typeof REQUEST>,
-): Promise<RowsAnswer> {
+export async function askForRows(calls: PeerCalls, url: string, request: RowsRequest): Promise<RowsAnswer> {
   return checkedAnswer(await calls.ask(url, ROWS_PATH, request, ANSWER_MS_MAX, ANSWER_BYTES_MAX), request);
 }
 
@@ -120,7 +136,7 @@ function pageOf(keys: readonly string[], start: number): string[] {
   return page;
 }
 
-function checkedAnswer(content: unknown, { forkLsn, keys }: v.InferOutput<typeof REQUEST>): RowsAnswer {
+function checkedAnswer(content: unknown, { forkLsn, keys }: RowsRequest): RowsAnswer {
   const answer = validated(ANSWER, content);
   const unanswered = new Set(keys.slice(0, answer?.keyCount));
   const isValid =
@@ -130,6 +146,12 @@ function checkedAnswer(content: unknown, { forkLsn, keys }: v.InferOutput<typeof
     answer.rows.every(({ key, lsn }) => lsn <= forkLsn && unanswered.delete(key));
   if (!isValid) throw new ShiplogError('peer-protocol', 'the peer sent other rows than it was asked for');
   return answer;
+}
+
+/** The answer is also a valid one to a request for rows, because a rewind's tail may have no keys. */
+function soundnessAnswer({ wal, tableHealth }: Engine): Soundness & RowsAnswer {
+  const epochId = tableHealth.distrust === undefined ? wal.history.current?.id : undefined;
+  return { end: wal.end, keyCount: 0, rows: [], epochId, isSound: tableHealth.finding?.isSound !== false };
 }
 
 /** Serves `POST /peer/rows`. */
@@ -150,22 +172,28 @@ export class SharedRowsRoute {
         `a request for rows names an LSN and up to ${PAGE_KEYS_MAX} keys`,
       );
     }
+    return asked.keys.length === 0 ? this.#serveSoundness() : this.#serveRows(asked);
+  }
+
+  #serveSoundness(): TransportResponse {
+    return this.#tracked(peerAnswer(soundnessAnswer(this.#readableEngine())));
+  }
+
+  async #serveRows(asked: RowsRequest): Promise<TransportResponse> {
     await this.#readableEngine().prefetchFromDisk(asked.keys);
-    const { table, wal, tableHealth } = this.#readableEngine();
+    const engine = this.#readableEngine();
     const rows: v.InferInput<typeof ROW>[] = [];
     let keyCount = 0;
     let characters = 0;
     for (const key of asked.keys) {
       keyCount += 1;
-      const row = table.storedRow(key);
+      const row = engine.table.storedRow(key);
       if (row === undefined || row.lsn > asked.forkLsn) continue;
       rows.push({ key, ...valueDocumentOf(row.value), lsn: row.lsn, expiresAtMs: row.expiresAtMs });
       characters += key.length + row.value.length;
       if (characters >= PAGE_CHARACTERS) break;
     }
-    const epochId = tableHealth.distrust === undefined ? wal.history.current?.id : undefined;
-    const isSound = tableHealth.finding?.isSound !== false;
-    return this.#tracked(peerAnswer({ end: wal.end, keyCount, rows, epochId, isSound }));
+    return this.#tracked(peerAnswer({ ...soundnessAnswer(engine), keyCount, rows }));
   }
 
   /** Drops the oldest unread answer if there are too many. A peer that never reads would fill the memory. */

@@ -15,7 +15,7 @@ import { Component } from '../component.ts';
 import type { Coordination } from '../coordination.ts';
 import { PeerCalls } from '../peers/peer-calls.ts';
 import { isEnding } from '../role-machine.ts';
-import { type RowsAnswer, askForRows } from './shared-rows.ts';
+import { type RowsAnswer, askForRows, askSoundness } from './shared-rows.ts';
 
 export class TableRepair extends Component<Coordination> {
   readonly #calls = new PeerCalls(this.shared.environment);
@@ -86,8 +86,8 @@ export class TableRepair extends Component<Coordination> {
       role.state === 'following' &&
       url === upstreamAddress.url;
     if (!isDue()) return false;
-    const { isSound } = await askForRows(this.#calls, url, { forkLsn: 0, keys: [] });
-    if (isSound !== true) return false;
+    const { isSound } = await askSoundness(this.#calls, url);
+    if (!isSound) return false;
     return coordinator.exclusivelySoon({ kind: 'other', activity: 'replacing its table' }, async () => {
       if (!isDue()) return false;
       // A failing disk would fill up with old tables. The snapshot is checked, and has all of this node's log.
