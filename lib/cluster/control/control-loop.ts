@@ -34,7 +34,7 @@ export class ControlLoop {
   readonly #failures = new Map<ControlTask, LogOnce>();
   #sampleDueMs = 0;
   #timer: Timer | undefined;
-  #isTurnQueued = false;
+  #isIterationQueued = false;
 
   constructor(dependencies: ControlLoopDependencies) {
     this.#dependencies = dependencies;
@@ -44,7 +44,7 @@ export class ControlLoop {
     const { coordinator, policy } = this.#dependencies;
     coordinator.news.listen(() => this.#wake('poll'));
     policy.news.listen(() => this.#wake('keep-record', 'take-over'));
-    this.#turn();
+    this.#iterate();
   }
 
   /** Call this once the node is stopping or has failed. Resolves when no control task runs any more. */
@@ -53,7 +53,7 @@ export class ControlLoop {
     await Promise.all([this.#dependencies.policy.stop(), ...this.#running.values()]);
   }
 
-  #turn(): void {
+  #iterate(): void {
     const { clock, role } = this.#dependencies;
     if (isEnding(role.state)) return;
     const nowMs = clock.monotonicMs();
@@ -121,12 +121,12 @@ export class ControlLoop {
   /** Makes the given control tasks due, and schedules an iteration of the loop. */
   #wake(...tasks: readonly ControlTask[]): void {
     for (const task of tasks) this.#dueMs.delete(task);
-    if (this.#isTurnQueued) return;
-    this.#isTurnQueued = true;
+    if (this.#isIterationQueued) return;
+    this.#isIterationQueued = true;
     // After a stall of this process, timers fire before the sockets are read. Waiting messages come first.
     this.#dependencies.clock.defer(() => {
-      this.#isTurnQueued = false;
-      this.#turn();
+      this.#isIterationQueued = false;
+      this.#iterate();
     });
   }
 }

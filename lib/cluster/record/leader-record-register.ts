@@ -59,8 +59,8 @@ export class LeaderRecordRegister {
   #isVerified = false;
   #failedSwap: FailedSwap | undefined;
   /** Calls run one at a time, so that an older answer never replaces a newer one. */
-  #lastTurn: Promise<unknown> = Promise.resolve();
-  /** The number of reads and swaps that are under way or waiting for their turn. */
+  #lastCall: Promise<unknown> = Promise.resolve();
+  /** The number of reads and swaps that are under way or queued. */
   #pendingCount = 0;
 
   constructor(options: LeaderRecordRegisterOptions) {
@@ -119,7 +119,7 @@ export class LeaderRecordRegister {
   }
 
   read(): Promise<Reading> {
-    return this.#inTurn(() => this.#read());
+    return this.#enqueue(() => this.#read());
   }
 
   /**
@@ -127,7 +127,7 @@ export class LeaderRecordRegister {
    * slow arbiter. That reading may miss a swap that has just completed, so use it only to judge a swap.
    */
   nextReading(): Promise<Reading> {
-    return this.#pendingCount === 0 ? this.read() : this.#lastTurn.then(() => this.#reading);
+    return this.#pendingCount === 0 ? this.read() : this.#lastCall.then(() => this.#reading);
   }
 
   /**
@@ -142,7 +142,7 @@ export class LeaderRecordRegister {
     epoch: LeaderRecord['epoch'],
     replicas: readonly string[],
   ): Promise<LeaderRecord | undefined> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const { environment, file } = this.#options;
       const record = this.#nextRecord(judged, epoch, replicas);
       try {
@@ -170,7 +170,7 @@ export class LeaderRecordRegister {
    * @returns false unless the arbiter has confirmed the swap.
    */
   advance(judged: Reading & { kind: 'current' }, position: RecordedPosition): Promise<boolean> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const record = { ...judged.record, position };
       // `ArbiterCheck` reports an arbiter that takes no writes.
       const result = await this.#store(judged, record).catch(() => undefined);
@@ -254,10 +254,10 @@ export class LeaderRecordRegister {
     }
   }
 
-  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  #enqueue<Result>(work: () => Promise<Result>): Promise<Result> {
     this.#pendingCount += 1;
-    const result = this.#lastTurn.then(work).finally(() => (this.#pendingCount -= 1));
-    this.#lastTurn = result;
+    const result = this.#lastCall.then(work).finally(() => (this.#pendingCount -= 1));
+    this.#lastCall = result;
     return result;
   }
 }

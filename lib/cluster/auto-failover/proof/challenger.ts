@@ -136,7 +136,7 @@ export class Challenger {
     return askedMs < passesMs ? Math.min(READ_INTERVAL_MS, passesMs - this.#nowMs()) : READ_INTERVAL_MS;
   }
 
-  /** Challengers would overwrite each other for ever, so one that has lost its turn lets the others finish. */
+  /** Challengers would overwrite each other for ever, so one that was overwritten lets the others finish. */
   #yieldTo({ nonce }: Challenge): number {
     this.#yieldedNonce = nonce;
     return this.#retryAfter(OBJECTION_WINDOW_MS + IDLE_INTERVAL_MS);
