@@ -78,6 +78,8 @@ export interface JudgedPromotion {
 
 /** The most operations by which the target may lag. Writes are paused while it catches up. */
 export const SWITCHOVER_BEHIND_MAX = 10_000;
+/** The latest time that a `Date` can hold. A peer may report any number. */
+const DATE_MS_MAX = 8.64e15;
 
 export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
   const { own } = facts;
@@ -386,9 +388,9 @@ function startOfRisk(facts: PromotionFacts, kind: PromotionKind): string | undef
   const mayLose =
     kind === 'forced' ? own.state !== 'primary' : kind === 'failover' && mayHaveGoneOnAlone(facts);
   if (!mayLose) return undefined;
-  // The time is invalid, and `toJSON` returns null, if no replica was in step.
-  const time = kind === 'failover' ? new Date(lastInStepMs(facts) ?? Number.NaN).toJSON() : null;
-  return time ?? positionOf(own, own.end.lsn);
+  const inStepMs = kind === 'failover' ? lastInStepMs(facts) : undefined;
+  const isDate = inStepMs !== undefined && Math.abs(inStepMs) <= DATE_MS_MAX;
+  return isDate ? new Date(inStepMs).toISOString() : positionOf(own, own.end.lsn);
 }
 
 /**
