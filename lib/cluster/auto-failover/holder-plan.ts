@@ -47,7 +47,7 @@ export interface HolderFacts {
   readonly isInDoubt: boolean;
   /** True if the primary runs on a copy of a data directory, and has not swapped since. */
   readonly isCopy: boolean;
-  /** The arbiter that binds the primary, if its configuration names another one by now. */
+  /** The old arbiter's URL, if the option `arbiter` has changed and the primary has yet to write to the new one. */
   readonly formerArbiter: string | undefined;
   readonly isToldToStop: boolean;
 }

@@ -29,7 +29,7 @@ export interface LeaderRecord {
   readonly replaces?: readonly string[] | undefined;
   /**
    * A recent position that every holder has fsynced, which exposes a rolled-back disk. It advances under the
-   * same `sequence` and `nonce`, so it is still the same record. Releases up to 1.2 ignore and drop it.
+   * same `sequence` and `nonce`, so it is still the same record.
    */
   readonly position?: RecordedPosition | undefined;
 }
