@@ -564,7 +564,7 @@ export const MUTANTS: readonly Mutant[] = [
         to: '      ...(own === null && { min:',
       },
     ],
-    caughtAt: 40,
+    caughtAt: 66,
   },
   {
     name: 'empty-node-founds-a-cluster',
