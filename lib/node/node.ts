@@ -169,7 +169,7 @@ export class Node implements NodeApi {
       fills: this.#data.fills,
       current: this.#data.current,
     });
-    this.admin = new AdminService({ ...cluster, writes: this.#data.writes });
+    this.admin = new AdminService(cluster);
     this.#recovery = new Recovery(cluster);
     this.#restored = new RestoredPrimary(cluster);
     const stateChecks = new StateChecks(cluster);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { OWN_LEVEL_HEADERS } from '../../lib/cluster/membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../../lib/cluster/membership/stated-level.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
 import { readBody } from '../../lib/env/network/transport.ts';
@@ -513,7 +513,7 @@ describe('Node', () => {
     const { body } = await primary.node.peers.serveLog({
       method: 'GET',
       target: `/wal?after=0&node=${'f'.repeat(32)}&name=passer-by&advertise=http://passer-by`,
-      headers: OWN_LEVEL_HEADERS,
+      headers: WRITE_LEVEL_HEADERS,
     });
     const names = (): string[] => primary.node.report.status().followers.map(({ name }) => name);
     expect(await rejectionOf(primary.node.admin.forget('passer-by'))).to.include({ code: 'bad-request' });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { spy, stub } from 'sinon';
-import { OWN_LEVEL_HEADERS } from '../../lib/cluster/membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../../lib/cluster/membership/stated-level.ts';
 import { type Member, MemberList } from '../../lib/cluster/membership/member-list.ts';
 import { encodeControl } from '../../lib/cluster/replication/stream-protocol.ts';
 import { bodyOf } from '../../lib/env/network/transport.ts';
@@ -21,7 +21,7 @@ describe('a node of a release before 2.0.0', () => {
   let b: Machine;
 
   beforeEach(async () => {
-    stated = OWN_LEVEL_HEADERS;
+    stated = WRITE_LEVEL_HEADERS;
     cluster = new MemoryCluster(1, (node) => (request) => {
       const { 'shiplog-write-level': _, ...headers } = request.headers;
       return handlerOf(node)({ ...request, headers: { ...headers, ...stated } });
@@ -55,7 +55,7 @@ describe('a node of a release before 2.0.0', () => {
       expect(checkOf(a, 'log-format')!.cause).to.include('it refuses b');
       expect(a.node.report.status().formats!.olderNodes).to.deep.equal(['b']);
       expect(b.get('key')).to.equal(undefined);
-      stated = OWN_LEVEL_HEADERS;
+      stated = WRITE_LEVEL_HEADERS;
       await cluster.clock.untilTrue(() => b.get('key') === 'value');
       expect(checkOf(a, 'log-format')).to.include({ verdict: 'ok' });
     });

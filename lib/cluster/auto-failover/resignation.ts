@@ -113,7 +113,7 @@ export class Resignation extends Component<FailoverState> {
     if (cause === 'sickness') this.#beginCooldown();
     const events: PromoteEvent[] = [];
     await new Promotion(
-      { ...this.shared, claims: this.shared.getPolicy().claims },
+      this.shared,
       { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
       (event) => events.push(event),
     ).run();

@@ -143,7 +143,7 @@ export class Takeover extends Component<ProofState> {
   }
 
   async #takeOver(swap: Swap, peers: readonly PeerState[]): Promise<void> {
-    const { environment, logger, facts, coordinator } = this.shared;
+    const { environment, logger, book, facts, coordinator } = this.shared;
     await coordinator.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
       if (!this.isAble || this.#silence.measureMs() < this.#shortTimeoutMs) return;
       const own = facts.peerState();
@@ -151,13 +151,13 @@ export class Takeover extends Component<ProofState> {
       const vote: Vote = {
         kind: 'failover',
         epoch: {
-          number: nextEpochNumber(facts, coordinator.book, numbers),
+          number: nextEpochNumber(facts, book, numbers),
           id: randomId(environment.random),
         },
         targetNodeId: own.nodeId,
         targetUrl: own.url,
       };
-      await coordinator.book.cast(vote);
+      await book.cast(vote);
       const silentMs = Math.round(this.#silence.measureMs());
       const { kind } = await coordinator.succeed({
         kind: 'failover',

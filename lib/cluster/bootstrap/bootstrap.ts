@@ -15,10 +15,10 @@ import { backoffMs } from '../../env/time/backoff.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { Component } from '../component.ts';
-import { OWN_LEVEL_HEADERS } from '../membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../membership/stated-level.ts';
 import { ACCEPTS_STALE } from '../../protocol/read-level.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
-import { OWN_FORMAT_HEADERS, type SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
+import { TABLE_FORMAT_HEADERS, type SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
 import type { Current, Generation } from '../../storage/directory/data-directory.ts';
 import type { TaskStatus } from '../../protocol/status-document.ts';
 import type { NodeState } from '../node-state.ts';
@@ -131,7 +131,7 @@ export class Bootstrap extends Component<BootstrapDependencies> {
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
       // The log brings what the snapshot lacks.
-      headers: { ...OWN_LEVEL_HEADERS, ...OWN_FORMAT_HEADERS, ...ACCEPTS_STALE },
+      headers: { ...WRITE_LEVEL_HEADERS, ...TABLE_FORMAT_HEADERS, ...ACCEPTS_STALE },
       // Ask for a snapshot that reaches at least `salvagedAfterLsn`, the LSN up to which this node must keep
       // its operations. Installing an older snapshot would lose some of them.
       ...(own?.salvagedAfterLsn != null && {

@@ -5,7 +5,7 @@ import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 
 const LEVEL_HEADER = 'shiplog-write-level';
 
-export const OWN_LEVEL_HEADERS = { [LEVEL_HEADER]: String(OWN_WRITE_LEVEL) } as const;
+export const WRITE_LEVEL_HEADERS = { [LEVEL_HEADER]: String(OWN_WRITE_LEVEL) } as const;
 
 /** Returns undefined if the request states no valid level. */
 export function writeLevelIn(headers: Readonly<Record<string, string>>): number | undefined {

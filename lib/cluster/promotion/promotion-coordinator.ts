@@ -32,7 +32,7 @@ import { type PeerState, knowsOlderPosition } from '../peers/peer-state.ts';
 import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from '../peers/replaced-members.ts';
 import { type Candidacy, type SuccessionOutcome, succeed } from '../epochs/succession.ts';
-import type { Vote, VoteBook } from '../votes/vote-book.ts';
+import type { Vote } from '../votes/vote-book.ts';
 
 /** A primary that has handed over polls often, because clients' writes wait until it knows its successor. */
 const HANDED_OVER_INTERVAL_MS = 200;
@@ -79,10 +79,6 @@ export class PromotionCoordinator extends Component<RoleChanges> {
   constructor(shared: RoleChanges) {
     super(shared);
     this.peers.onOwnId = (answer) => this.#noteOwnId(answer);
-  }
-
-  get book(): VoteBook {
-    return this.shared.book;
   }
 
   /** Why the last attempt to change role or to reach the primary failed, if it did. */

@@ -34,7 +34,6 @@ import { Component } from '../component.ts';
 import type { Coordination } from '../coordination.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { RoleChange } from '../epochs/change-lock.ts';
-import type { EpochClaims } from '../epochs/epoch-claims.ts';
 import { epochNumbersOf, nextEpochNumber } from '../epochs/epoch-numbers.ts';
 import { judgePeer } from '../peers/judge-peer.ts';
 import { type PeerState, rolledBackTargets, parsePeerState } from '../peers/peer-state.ts';
@@ -68,19 +67,13 @@ const WORDS: Readonly<Record<PromotionKind, string>> = {
 /** How the wait for the end of the primary's epoch has ended. An error is the primary's refusal. */
 type HandoverOutcome = 'ended' | 'late' | 'silent' | ShiplogError;
 
-interface PromotionDependencies extends Pick<
-  Coordination,
-  'environment' | 'logger' | 'role' | 'facts' | 'following' | 'epochs' | 'coordinator'
-> {
+export class Promotion extends Component<Coordination> {
   /** Undefined if the node has no arbiter. */
-  readonly claims: EpochClaims | undefined;
-}
-
-export class Promotion extends Component<PromotionDependencies> {
+  readonly #claims = this.shared.getPolicy().claims;
   readonly #options: PromoteOptions;
   readonly #emit: (event: PromoteEvent) => void;
 
-  constructor(shared: PromotionDependencies, options: PromoteOptions, emit: (event: PromoteEvent) => void) {
+  constructor(shared: Coordination, options: PromoteOptions, emit: (event: PromoteEvent) => void) {
     super(shared);
     this.#options = options;
     this.#emit = emit;
@@ -123,7 +116,7 @@ export class Promotion extends Component<PromotionDependencies> {
    * that still streams, because it notices a dead primary only when its stream times out.
    */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
-    const { clock } = this.shared.environment;
+    const { clock } = this.shared;
     const endMs = clock.monotonicMs() + LIMITS.primarySilentMs + LIMITS.heartbeatIntervalMs;
     for (;;) {
       const judged = this.#judge(await this.#askEveryone(), false);
@@ -144,12 +137,12 @@ export class Promotion extends Component<PromotionDependencies> {
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.shared.facts;
     const peerState = this.shared.facts.peerState();
-    const reading = this.shared.claims?.read();
+    const reading = this.#claims?.read();
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
     for (const state of [peerState, ...this.shared.coordinator.strangers]) this.#addMembers(members, state);
     const mayBeForgotten =
-      this.shared.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
+      this.#claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
     const otherUrls = [
       ...peerUrls,
       ...(upstreamUrl === null ? [] : [upstreamUrl]),
@@ -218,8 +211,8 @@ export class Promotion extends Component<PromotionDependencies> {
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
       fenceReason: this.shared.facts.fenceReason,
       isReadReplica: this.shared.facts.replicaRole === 'read-replica',
-      refutation: this.shared.claims?.refutation,
-      isToldToStop: this.shared.claims?.isToldToStop,
+      refutation: this.#claims?.refutation,
+      isToldToStop: this.#claims?.isToldToStop,
       tableDamage: this.shared.facts.tableDamage,
       defaultAck: this.shared.facts.defaultAck,
       isArchiveContested: this.shared.facts.isArchiveContested,
@@ -263,7 +256,7 @@ export class Promotion extends Component<PromotionDependencies> {
       case 'failover':
       case 'forced':
         if (this.#ownEndedEpoch() !== undefined) {
-          return this.#open('switchover', this.shared.coordinator.book.own!, asked, null, []);
+          return this.#open('switchover', this.shared.book.own!, asked, null, []);
         }
         return this.#failOver(asked);
     }
@@ -272,7 +265,7 @@ export class Promotion extends Component<PromotionDependencies> {
   /** Returns the epoch that this node has yet to open, if a switchover was interrupted after the handover. */
   #ownEndedEpoch(): EpochRef | undefined {
     const { ended, nodeId } = this.shared.facts;
-    const { own } = this.shared.coordinator.book;
+    const { own } = this.shared.book;
     return ended !== undefined && ended.targetNodeId === nodeId && own?.epoch.id === ended.nextEpoch.id
       ? ended.nextEpoch
       : undefined;
@@ -281,15 +274,15 @@ export class Promotion extends Component<PromotionDependencies> {
   async #switchOver(primary: PeerState, asked: Asked): Promise<void> {
     const { members, answers } = asked;
     const { force, acceptLoss } = this.#options;
-    if (!force || !isAccepted('unknown', acceptLoss)) await this.shared.claims?.requireWritable();
+    if (!force || !isAccepted('unknown', acceptLoss)) await this.#claims?.requireWritable();
     // The primary refuses a number that it has used for a promotion, even for one that it has given up.
     const vote = this.#newVote('switchover', answers, primary.promisedMax);
-    await this.shared.coordinator.book.cast(vote);
+    await this.shared.book.cast(vote);
     this.#step('stopping-writes', `${primary.name} stops accepting writes and finishes the pending ones`);
     const waiting = new AbortController();
     const waits = [this.#awaitHandover(primary, vote, waiting.signal)];
     // A primary that dies in the middle must not hold up the takeover, which needs this promotion to end.
-    const { claims } = this.shared;
+    const claims = this.#claims;
     if (claims !== undefined) waits.push(claims.untilTakeoverIsDue(waiting.signal).then(() => 'silent'));
     const outcome = await Promise.race(waits).finally(() => waiting.abort());
     if (outcome === 'ended') return await this.#open('switchover', vote, asked, null, []);
@@ -329,11 +322,7 @@ export class Promotion extends Component<PromotionDependencies> {
   }
 
   async #isEndedInTime(epochId: string, signal: AbortSignal): Promise<boolean> {
-    const deadline = deadlineAfter(
-      this.shared.environment.clock,
-      CATCH_UP_TIMEOUT_MS,
-      () => new Error('the deadline'),
-    );
+    const deadline = deadlineAfter(this.shared.clock, CATCH_UP_TIMEOUT_MS, () => new Error('the deadline'));
     try {
       await this.shared.epochs.untilEnded(epochId, AbortSignal.any([signal, deadline.signal]));
       return true;
@@ -347,7 +336,7 @@ export class Promotion extends Component<PromotionDependencies> {
   async #failOver({ members: known, answers: before, newcomers, arbiter }: Asked): Promise<void> {
     const isPrimary = this.shared.facts.state === 'primary';
     const vote = this.#newVote('failover', before);
-    await this.shared.coordinator.book.cast(vote);
+    await this.shared.book.cast(vote);
     if (!isPrimary) await this.shared.following.pause();
     this.#step(
       'collecting-promises',
@@ -483,7 +472,7 @@ export class Promotion extends Component<PromotionDependencies> {
   #newVote(kind: Vote['kind'], answers: ReadonlyMap<string, PeerState>, usedNumber = 0): Vote {
     const own = this.shared.facts.peerState();
     const numbers = epochNumbersOf([own, ...answers.values()]);
-    const number = nextEpochNumber(this.shared.facts, this.shared.coordinator.book, [...numbers, usedNumber]);
+    const number = nextEpochNumber(this.shared.facts, this.shared.book, [...numbers, usedNumber]);
     return {
       kind,
       epoch: { number, id: randomId(this.shared.environment.random) },

@@ -11,7 +11,7 @@ import { backoffMs } from '../../env/time/backoff.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { Random } from '../../env/random.ts';
 import { readBody } from '../../env/network/transport.ts';
-import { OWN_LEVEL_HEADERS, isOutdated, outdatedError } from '../membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS, isOutdated, outdatedError } from '../membership/stated-level.ts';
 import type { Member } from '../membership/member-list.ts';
 import { LEASE_RENEWAL_MS } from '../read-leases/step-lease.ts';
 import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
@@ -295,7 +295,7 @@ export class LogReceiver {
         method: 'GET',
         target: this.#target(),
         headers: {
-          ...OWN_LEVEL_HEADERS,
+          ...WRITE_LEVEL_HEADERS,
           ...(this.#options.version !== undefined && { [VERSION_HEADER]: this.#options.version }),
           ...(this.#options.neverTakesOver === true && NEVER_TAKES_OVER_HEADERS),
           ...(this.#isReadReplica && READ_REPLICA_HEADERS),

@@ -1,10 +1,7 @@
 /** The health checks that need no probe, because the node learns their results during normal operation. */
-import type { MemberList } from '../../cluster/membership/member-list.ts';
+import { Component } from '../../cluster/component.ts';
 import type { Follower } from '../../cluster/membership/follower.ts';
-import type { UpstreamLink } from '../../cluster/replication/upstream-link.ts';
 import { commitsWrites } from '../../cluster/role-machine.ts';
-import type { Role } from '../../cluster/role.ts';
-import type { SalvageKeeper } from '../../cluster/salvage/salvage-keeper.ts';
 import {
   type Check,
   type CheckFailure,
@@ -12,39 +9,20 @@ import {
   triedCheck,
 } from '../../protocol/check-document.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
-import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import { FOREIGN_LOCK_REMEDY, FOREIGN_LOCKS } from '../../storage/table/foreign-lock.ts';
-import type { GenerationSlot } from '../generation-slot.ts';
-import type { NodeOptions } from '../node-options.ts';
+import type { ClusterComponents } from '../assemble-cluster.ts';
 
-export interface StateChecksDependencies {
-  readonly node: Pick<NodeOptions, 'environment' | 'version'>;
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  readonly members: Pick<MemberList, 'all'>;
-  readonly role: Pick<Role, 'state'>;
-  readonly generation: Pick<GenerationSlot, 'engine' | 'downstream'>;
-  readonly upstream: Pick<UpstreamLink, 'status' | 'isFollowingPrimary'>;
-  readonly salvage: Pick<SalvageKeeper, 'pending'>;
-}
-
-export class StateChecks implements CheckSource {
-  readonly #dependencies: StateChecksDependencies;
-  readonly #replication: LastingFailure;
-  readonly #tableLock: LastingFailure;
-
-  constructor(dependencies: StateChecksDependencies) {
-    this.#dependencies = dependencies;
-    this.#replication = new LastingFailure({
-      name: 'replication',
-      clock: dependencies.node.environment.clock,
-      failure: () => (commitsWrites(dependencies.role.state) ? this.#absentMembers() : this.#lostPrimary()),
-    });
-    this.#tableLock = new LastingFailure({
-      name: 'table-lock',
-      clock: dependencies.node.environment.clock,
-      failure: () => this.#foreignLock(),
-    });
-  }
+export class StateChecks extends Component<ClusterComponents> implements CheckSource {
+  readonly #replication = new LastingFailure({
+    name: 'replication',
+    clock: this.shared.clock,
+    failure: () => (commitsWrites(this.shared.role.state) ? this.#absentMembers() : this.#lostPrimary()),
+  });
+  readonly #tableLock = new LastingFailure({
+    name: 'table-lock',
+    clock: this.shared.clock,
+    failure: () => this.#foreignLock(),
+  });
 
   checks(): readonly Check[] {
     return [
@@ -52,7 +30,7 @@ export class StateChecks implements CheckSource {
       triedCheck('versions', this.#otherVersions()),
       triedCheck('log-format', this.#outdatedFollowers()),
       triedCheck('table', this.#damage()),
-      this.#dependencies.generation.engine?.isLockedOut === true
+      this.shared.generation.engine?.isLockedOut === true
         ? triedCheck('table-lock', this.#foreignLock())
         : this.#tableLock.sample(),
       triedCheck('salvage', this.#waitingSalvage()),
@@ -66,7 +44,7 @@ export class StateChecks implements CheckSource {
   }
 
   #absentMembers(): CheckFailure | undefined {
-    const { members, directory } = this.#dependencies;
+    const { members, directory } = this.shared;
     const presentIds = new Set([directory.identity, ...this.#connected()].map(({ nodeId }) => nodeId));
     const absent = members.all.filter(({ nodeId }) => !presentIds.has(nodeId));
     if (absent.length === 0) return undefined;
@@ -77,7 +55,7 @@ export class StateChecks implements CheckSource {
   }
 
   #lostPrimary(): CheckFailure | undefined {
-    const { directory, role, upstream } = this.#dependencies;
+    const { directory, role, upstream } = this.shared;
     const { fence } = directory.identity;
     if (fence !== null) {
       const mayRejoin = fence.kind === 'diverged' && fence.isForeign !== true;
@@ -103,7 +81,7 @@ export class StateChecks implements CheckSource {
   }
 
   #otherVersions(): CheckFailure | undefined {
-    const own = this.#dependencies.node.version;
+    const own = this.shared.node.version;
     const others = this.#connected()
       .filter(({ version }) => version !== own)
       .map(({ name, version }) => `${name} runs ${version ?? 'an earlier release'}`);
@@ -115,7 +93,7 @@ export class StateChecks implements CheckSource {
   }
 
   #outdatedFollowers(): CheckFailure | undefined {
-    const names = this.#dependencies.generation.downstream?.sender.outdatedFollowers.names ?? [];
+    const names = this.shared.generation.downstream?.sender.outdatedFollowers.names ?? [];
     if (names.length === 0) return undefined;
     return {
       cause: `it refuses ${names.join(', ')}, whose release is too old; reads there get old values`,
@@ -124,18 +102,18 @@ export class StateChecks implements CheckSource {
   }
 
   #damage(): CheckFailure | undefined {
-    const health = this.#dependencies.generation.engine?.tableHealth;
+    const health = this.shared.generation.engine?.tableHealth;
     const remedy = health?.remedy;
     return remedy === undefined ? undefined : { cause: health!.finding!.reason!, remedy };
   }
 
   #foreignLock(): CheckFailure | undefined {
-    const lock = this.#dependencies.generation.engine?.store.foreignLock;
+    const lock = this.shared.generation.engine?.store.foreignLock;
     return lock && { cause: FOREIGN_LOCKS[lock], remedy: FOREIGN_LOCK_REMEDY };
   }
 
   #waitingSalvage(): CheckFailure | undefined {
-    if (this.#dependencies.salvage.pending.length === 0) return undefined;
+    if (this.shared.salvage.pending.length === 0) return undefined;
     return {
       cause: 'it keeps operations that a failover left behind',
       remedy: 'decide about them with shiplog salvage, on its machine',
@@ -143,9 +121,6 @@ export class StateChecks implements CheckSource {
   }
 
   #connected(): readonly Follower[] {
-    return (
-      this.#dependencies.generation.downstream?.followers.all.filter(({ streamId }) => streamId !== null) ??
-      []
-    );
+    return this.shared.generation.downstream?.followers.all.filter(({ streamId }) => streamId !== null) ?? [];
   }
 }

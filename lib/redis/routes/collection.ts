@@ -23,6 +23,7 @@ export function collectionCall(redis: RedisSupport): DataCall {
     path: '/collection/',
     scope: 'client-read',
     prefixRule: keyInPath,
+    // Commands of 2.0 send `groups`, which has no effect.
     query: [...READ_PARAMETERS, 'order', 'limit', 'cursor', 'match', 'groups'],
     bodies: 'none',
     isRead: true,

@@ -29,10 +29,10 @@ export const UNDIGESTED = 'undigested';
 const FORMAT_HEADER = 'shiplog-table-format';
 
 /** A node that asks for a snapshot states the newest table format that it opens. */
-export const OWN_FORMAT_HEADERS = { [FORMAT_HEADER]: String(TABLE_FORMAT) } as const;
+export const TABLE_FORMAT_HEADERS = { [FORMAT_HEADER]: String(TABLE_FORMAT) } as const;
 
 /** Returns false if the node that sent these headers could not open this node's snapshots. */
-export function opensOwnFormat(headers: Readonly<Record<string, string>>): boolean {
+export function opensOwnTableFormat(headers: Readonly<Record<string, string>>): boolean {
   return Number(headers[FORMAT_HEADER]) >= TABLE_FORMAT;
 }
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
-import { OWN_FORMAT_HEADERS } from '../../../lib/storage/snapshot/snapshot-headers.ts';
+import { WRITE_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
+import { TABLE_FORMAT_HEADERS } from '../../../lib/storage/snapshot/snapshot-headers.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { readSalvage } from '../../faults/scenarios/journal.ts';
@@ -28,7 +28,7 @@ describe('a node that rejoins', () => {
       const asNode = {
         method: 'HEAD',
         target: '/snapshot',
-        headers: { ...OWN_LEVEL_HEADERS, ...OWN_FORMAT_HEADERS, prefer: 'undigested' },
+        headers: { ...WRITE_LEVEL_HEADERS, ...TABLE_FORMAT_HEADERS, prefer: 'undigested' },
       } as const;
       const cached = await cluster.clock.until(b.node.peers.serveSnapshot(asNode));
       await a.fill(10, 'shared');

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
 import { Downstream } from '../../../lib/cluster/replication/downstream.ts';
@@ -60,7 +60,7 @@ async function downstreamUnderTest(logger: Logger = SILENT_LOGGER, keepsStep = f
       downstream.sender.serve({
         method: 'GET',
         target: `/wal?${query}`,
-        headers: OWN_LEVEL_HEADERS,
+        headers: WRITE_LEVEL_HEADERS,
         ...more,
       }),
     );

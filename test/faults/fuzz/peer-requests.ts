@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { crc32 } from 'node:zlib';
 
-import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { TransportRequest } from '../../../lib/env/network/transport.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
@@ -145,7 +145,7 @@ function requestsTo(
     target: `/wal?${Object.entries(parameters)
       .map(([name, each]) => `${name}=${each}`)
       .join('&')}`,
-    headers: OWN_LEVEL_HEADERS,
+    headers: WRITE_LEVEL_HEADERS,
   }));
   const digest = value('5', '21').map((at) => ({
     method: 'GET',

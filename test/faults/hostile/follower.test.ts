@@ -1,6 +1,6 @@
 /** Somebody with a valid token follows the primary, and lies about who it is and what it has. */
 import { expect } from 'chai';
-import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportResponse } from '../../../lib/env/network/transport.ts';
 import { encodeControl } from '../../../lib/cluster/replication/stream-protocol.ts';
@@ -30,7 +30,7 @@ describe('a hostile follower', () => {
     return primary.node.peers.serveLog({
       method: 'GET',
       target: `/wal?${query.toString()}`,
-      headers: OWN_LEVEL_HEADERS,
+      headers: WRITE_LEVEL_HEADERS,
     });
   }
 

@@ -1,6 +1,6 @@
 /** Somebody with a valid token takes part in what nodes ask of each other, and means no good. */
 import { expect } from 'chai';
-import { OWN_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
+import { WRITE_LEVEL_HEADERS } from '../../../lib/cluster/membership/stated-level.ts';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
 import type { TransportRequest } from '../../../lib/env/network/transport.ts';
 import { PeerCalls, peerAnswer } from '../../../lib/cluster/peers/peer-calls.ts';
@@ -94,7 +94,7 @@ describe('a hostile peer', () => {
     const stream = await a.node.peers.serveLog({
       method: 'GET',
       target: `/wal?node=${EVIL_ID}&name=evil&advertise=${EVIL_URL}`,
-      headers: OWN_LEVEL_HEADERS,
+      headers: WRITE_LEVEL_HEADERS,
     });
     await a.node.peers.servePeer({
       method: 'POST',

@@ -11,7 +11,7 @@ import type { FailoverState } from '../failover-state.ts';
 
 /** Tries once to open a new epoch on a node in the state `proving`. The process must be proven. */
 export async function renewEpoch(shared: FailoverState, peers: readonly PeerState[]): Promise<void> {
-  const { environment, directory, facts, coordinator, file, register } = shared;
+  const { environment, directory, book, facts, coordinator, file, register } = shared;
   // On a copy, or in another arbiter, winning a swap would not show that this node is still the primary.
   const isCopy = directory.isCopy || file.isCopiedSinceBinding(directory.identity);
   if (isCopy || file.formerArbiter !== undefined) return;
@@ -26,11 +26,11 @@ export async function renewEpoch(shared: FailoverState, peers: readonly PeerStat
       const swap = planClaim({ own, peers, reading, known: reading.record, isSwitchover: false });
       if (swap.kind !== 'swap') return;
       const epoch = {
-        number: nextEpochNumber(facts, coordinator.book, epochNumbersOf([own, ...peers])),
+        number: nextEpochNumber(facts, book, epochNumbersOf([own, ...peers])),
         id: randomId(environment.random),
       };
       const vote: Vote = { kind: 'failover', epoch, targetNodeId: own.nodeId, targetUrl: own.url };
-      await coordinator.book.cast(vote);
+      await book.cast(vote);
       const { kind } = await coordinator.succeed({ kind: 'failover', epoch, peers, swap, isStillAble });
       if (kind === 'refused') await coordinator.giveUp(vote);
     },

@@ -16,7 +16,7 @@ export const TRAILER_BYTES = 64;
 const PAGE_BYTES_MIN = 512;
 const PIECE_BYTES = MIB;
 /** Every snapshot of this table format or a later one has a trailer. */
-const FIRST_FORMAT = 14;
+const FIRST_TABLE_FORMAT = 14;
 /** Offsets in SQLite's header. */
 const HEADER = { journalMode: 18, format: 60, end: 100 } as const;
 /** A node's own table is in this journal mode, and a snapshot never is. */
@@ -115,7 +115,7 @@ export class TrailerCheck {
       if (this.#hash.digest('hex') !== this.#trailer) throw this.#changed('it does not match the SHA-256');
     } else if (
       this.#header.length === HEADER.end &&
-      this.#header.readUInt32BE(HEADER.format) >= FIRST_FORMAT &&
+      this.#header.readUInt32BE(HEADER.format) >= FIRST_TABLE_FORMAT &&
       this.#header[HEADER.journalMode] !== WAL_MODE
     ) {
       throw this.#changed('it lacks the SHA-256');

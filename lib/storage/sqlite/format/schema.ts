@@ -26,7 +26,10 @@ import { statementOf } from './statement-cache.ts';
 
 /** "Ship" in ASCII. `file` and `sqlite3 .dbinfo` show it. */
 export const APPLICATION_ID = 0x53686970;
-/** The format of a database file, stored in SQLite's `user_version`. A release refuses a higher one. */
+/**
+ * The format of a database file, stored in SQLite's `user_version`. A release refuses a higher one.
+ * It is unrelated to the write level, which has the same value only by chance.
+ */
 export const TABLE_FORMAT = 14;
 
 /** The SQL of each table and index that every file has. A file's text must match it exactly. */
