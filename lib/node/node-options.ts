@@ -1,4 +1,3 @@
-import type { ArchiveOptions } from '../archive/archive-options.ts';
 import type { restoreTable } from '../archive/restore/restore-archive.ts';
 import type { RestoreOrder } from '../archive/restore/restore-order.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
@@ -6,10 +5,10 @@ import type { ClusterOptions } from '../cluster/cluster-options.ts';
 import type { MemoryScale } from '../env/memory-limit.ts';
 import type { ExtensionHost, NodeExtension } from './extension.ts';
 import type { LiveNodeOptions } from './live-options.ts';
+import type { ServiceOptions } from '../services/service-state.ts';
 
-export interface NodeOptions extends ClusterOptions {
+export interface NodeOptions extends ClusterOptions, ServiceOptions {
   readonly dataDirectory: string;
-  readonly replicaWrites: 'forward' | 'redirect' | 'reject';
   /** Limits the memory for recently read rows; 0 disables the cache. */
   readonly cacheBytes: number;
   /** Default: 1. */
@@ -27,12 +26,8 @@ export interface NodeOptions extends ClusterOptions {
     readonly bytesMax: number;
     readonly msMax: number;
   };
-  /** Where and how this node archives while it is the primary. Without it, the node archives nothing. */
-  readonly archive?: ArchiveOptions | undefined;
   /** What to restore instead of founding an empty cluster, and the function that writes a table for `stores`. */
   readonly restore?: { readonly order: RestoreOrder; readonly restoreTable: typeof restoreTable } | undefined;
-  /** The memory for the keys and values of one undo or history. Default: `LIMITS.pastBytesMax`. */
-  readonly pastBytesMax?: number | undefined;
   /** Returns the memory that request bodies currently use. The HTTP server supplies it for the metrics. */
   readonly requestBodyBytes?: () => number;
   /**

@@ -34,9 +34,8 @@ import { AdminService } from './admin-service.ts';
 import { type ClusterComponents, assembleCluster } from './assemble-cluster.ts';
 import { DiskChecks } from './checks/disk-checks.ts';
 import { StateChecks } from './checks/state-checks.ts';
-import { dataHostOf } from './data-host.ts';
 import type { NodeExtension } from './extension.ts';
-import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
+import type { NodeApi } from './node-api.ts';
 import type { NodeOptions } from './node-options.ts';
 import type { LiveNodeOptions } from './live-options.ts';
 import { NodeReport } from './node-report.ts';
@@ -54,18 +53,18 @@ import { clockCheck } from './checks/clock-check.ts';
 const CLONE_RETRY_MS = 200;
 
 export class Node implements NodeApi {
-  readonly reads: NodeApi['reads'];
-  readonly fills: NodeApi['fills'];
-  readonly current: NodeApi['current'];
+  readonly reads: DataServices['reads'];
+  readonly fills: DataServices['fills'];
+  readonly current: DataServices['current'];
   readonly step: LeasedReads;
-  readonly watches: NodeApi['watches'];
-  readonly writes: NodeApi['writes'];
-  readonly routing: NodeApi['routing'];
-  readonly imports: NodeApi['imports'];
-  readonly past: NodeApi['past'];
+  readonly watches: DataServices['watches'];
+  readonly writes: DataServices['writes'];
+  readonly routing: DataServices['routing'];
+  readonly imports: DataServices['imports'];
+  readonly past: DataServices['past'];
   readonly extension: NodeExtension | undefined;
-  readonly peers: PeerApi;
-  readonly admin: AdminApi;
+  readonly peers: PeerService;
+  readonly admin: AdminService;
   readonly report: NodeReport;
   readonly #failoverFile: FailoverFile | undefined;
   readonly #cluster: ClusterComponents;
@@ -122,7 +121,7 @@ export class Node implements NodeApi {
       },
     });
     const cluster = this.#cluster;
-    const { role, generation, step, policy, fullDisk } = cluster;
+    const { role, generation, step, policy } = cluster;
     this.#snapshots = new SnapshotService({
       store: () => generation.engine?.store,
       logStartLsn: () => generation.engine?.wal.start.lsn ?? 0,
@@ -134,11 +133,11 @@ export class Node implements NodeApi {
       metrics,
     });
     this.step = step;
-    const host = dataHostOf({ ...cluster, clientTransport: given.environment.transport });
+    const shared = { ...cluster, clientTransport: given.environment.transport };
     // Exports keep their temporary copies in the snapshot directory. It is emptied at each start, so leftover
     // copies are removed.
     this.#data = createDataServices(
-      host,
+      shared,
       { disk: environment.disk, directory: directory.snapshotDirectory },
       (key, value) => generation.current?.extension?.importedFormOf(key, value),
     );
@@ -150,24 +149,11 @@ export class Node implements NodeApi {
     this.routing = this.#data.routing;
     this.imports = this.#data.imports;
     this.past = this.#data.past;
-    this.extension = options.createExtension?.({
-      ...host,
-      ...this.#data,
-      logger,
-      metrics,
-      settings: live,
-      role,
-      members,
-      directory,
-      fullDisk,
-      readLeases: () => generation.downstream?.leases,
-    });
+    this.extension = options.createExtension?.({ ...shared, ...this.#data, metrics });
     this.peers = new PeerService({
       ...cluster,
+      ...this.#data,
       snapshots: this.#snapshots,
-      routing: this.#data.routing,
-      fills: this.#data.fills,
-      current: this.#data.current,
     });
     this.admin = new AdminService(cluster);
     this.#recovery = new Recovery(cluster);

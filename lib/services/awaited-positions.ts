@@ -4,12 +4,12 @@
  * role or epoch history changes.
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
-import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError } from '../base/errors.ts';
 import { type Position, formatPosition } from '../protocol/position.ts';
 import { servesReads } from '../cluster/role-machine.ts';
 import { judgePosition } from './judge-position.ts';
-import type { EngineSource } from './engine-source.ts';
+import { Component } from '../cluster/component.ts';
+import type { ServiceState } from './service-state.ts';
 
 /**
  * `#untilChanged` waits for the first of two events, and aborts the other wait with this error. One instance
@@ -27,21 +27,11 @@ export interface PositionWaiter {
   onNeverShown(error: Error): void;
 }
 
-export interface PositionsHost extends EngineSource {
-  /** Fires when the node's role or epoch history changes. */
-  readonly changes: Broadcast;
-}
-
-export class AwaitedPositions {
-  readonly #host: PositionsHost;
+export class AwaitedPositions extends Component<ServiceState> {
   readonly #waiters = new Set<PositionWaiter>();
   #isRunning = false;
   /** The epoch history as `#checkWaiters` last saw it. Used to detect that the history has changed. */
   #history: EpochHistory | undefined;
-
-  constructor(host: PositionsHost) {
-    this.#host = host;
-  }
 
   /**
    * Registers a waiter for a log position. The waiter is notified when reads on this node can see the
@@ -101,7 +91,7 @@ export class AwaitedPositions {
    * if the node has stopped serving reads. Either event can make an awaited position unreachable.
    */
   #checkWaiters(): void {
-    const engine = servesReads(this.#host.state()) ? this.#host.engine() : undefined;
+    const engine = servesReads(this.shared.role.state) ? this.shared.generation.engine : undefined;
     const checksAll = engine === undefined || engine.history !== this.#history;
     this.#history = engine?.history;
     for (const waiter of this.#waiters) {
@@ -114,8 +104,8 @@ export class AwaitedPositions {
    */
   async #untilChanged(): Promise<void> {
     const waiting = new AbortController();
-    const events = [this.#host.changes.next(waiting.signal)];
-    const visible = this.#host.engine()?.table.visible;
+    const events = [this.shared.role.changes.next(waiting.signal)];
+    const visible = this.shared.generation.engine?.table.visible;
     if (visible !== undefined) events.push(visible.reached(visible.lsn + 1, waiting.signal));
     await Promise.race(events);
     for (const event of events) event.catch(() => {});
@@ -125,7 +115,7 @@ export class AwaitedPositions {
   #check(waiter: PositionWaiter): void {
     const { awaited } = waiter;
     try {
-      const { history, table } = this.#host.readableEngine();
+      const { history, table } = this.shared.readGate.readableEngine();
       const verdict = judgePosition(awaited, { history, visibleLsn: table.visible.lsn });
       if (verdict === 'possible') return;
       if (verdict === 'lost') {

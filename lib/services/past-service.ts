@@ -2,44 +2,44 @@
 import { ShiplogError, messageOf } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { HistoryDone } from '../protocol/history-document.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import type { Clock } from '../env/time/clock.ts';
 import type { Engine } from '../storage/engine.ts';
-import type { ObjectStore } from '../archive/object-store.ts';
-import type { EngineSource } from './engine-source.ts';
 import { KeyHistory } from './history/key-history.ts';
 import { type UndoDependencies, UndoRun } from './undo/undo-run.ts';
 import { ArchivedPast } from './past/archived-past.ts';
-import type { HistoryListener, HistoryRequest, NodePast, RunningUndo, UndoRequest } from './past/past-api.ts';
+import type { HistoryListener, HistoryRequest, RunningUndo, UndoRequest } from './past/past-api.ts';
 import { Past } from './past/past.ts';
-
-export interface PastHost extends EngineSource {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly hasArbiter: boolean;
-  readonly isInStep: () => boolean;
-  /** Undefined if the node has no archive. */
-  readonly archiveStore: ObjectStore | undefined;
-  readonly pastBytesMax: number | undefined;
-}
+import { Component } from '../cluster/component.ts';
+import type { ServiceState } from './service-state.ts';
 
 const RUNNING_MAX = { undos: LIMITS.undosMax, histories: LIMITS.historiesMax } as const;
 
-export class PastService implements NodePast {
-  readonly #host: PastHost;
+/**
+ * Both calls, and the work that they start, throw a ShiplogError with one of these codes:
+ * - `bad-request`, `position-lost`: a moment is not in this node's past, or a wrong clock makes it ambiguous.
+ * - `not-archived`: neither the archive nor the node's log reaches back to a moment.
+ * - `archive-failed`, `archive-damaged`, `archive-key-needed`: the archive can't be read.
+ * - `overloaded`: too many such calls are running.
+ * - `not-ready`: the node serves no reads, or has replaced its data meanwhile.
+ */
+export class PastService extends Component<ServiceState> {
   readonly #writes: UndoDependencies['writes'];
   readonly #bytesMax: number;
   readonly #running = { undos: 0, histories: 0 };
 
-  constructor(host: PastHost, writes: UndoDependencies['writes']) {
-    this.#host = host;
+  constructor(shared: ServiceState, writes: UndoDependencies['writes']) {
+    super(shared);
     this.#writes = writes;
-    this.#bytesMax = host.pastBytesMax ?? LIMITS.pastBytesMax;
+    this.#bytesMax = shared.node.pastBytesMax ?? LIMITS.pastBytesMax;
   }
 
+  /**
+   * Puts keys back to what they were at an earlier moment. This node has to be the primary. The call can also
+   * fail with the codes of `WriteService.execute`. The keys that it has written until then stay written.
+   * @param onBegun is called when the request has passed all checks. Nothing is written before it resolves.
+   */
   async undo(request: UndoRequest, onBegun: (undo: RunningUndo) => Promise<void>): Promise<void> {
-    const { clock, state } = this.#host;
-    if (state() !== 'primary') throw new ShiplogError('not-primary', 'this node is not the primary');
+    const { clock, role } = this.shared;
+    if (role.state !== 'primary') throw new ShiplogError('not-primary', 'this node is not the primary');
     this.#refuseIfReplaced(request);
     if (this.#writes.hasFills) await this.#writes.untilFlushed();
     await this.#withPast('undos', request.signal, async (past, engine) => {
@@ -50,6 +50,7 @@ export class PastService implements NodePast {
     });
   }
 
+  /** Passes the writes of a key to `listener`, newest first. */
   history(request: HistoryRequest, listener: HistoryListener): Promise<Omit<HistoryDone, 'type'>> {
     return this.#withPast('histories', request.signal, (past, { table }) =>
       new KeyHistory({ past, table, bytesMax: this.#bytesMax }, request, listener).list(),
@@ -58,9 +59,9 @@ export class PastService implements NodePast {
 
   /** A primary that wakes up may not know of its successor yet. A position of that successor is no mistake of the caller. */
   #refuseIfReplaced({ to, until }: UndoRequest): void {
-    const { hasArbiter, isInStep, readableEngine } = this.#host;
-    if (!hasArbiter || isInStep()) return;
-    const ownNumber = readableEngine().history.current?.number ?? 0;
+    const { node, step, readGate } = this.shared;
+    if (node.arbiter === undefined || step.isInStep) return;
+    const ownNumber = readGate.readableEngine().history.current?.number ?? 0;
     if (
       [to, until].some((moment) => moment?.kind === 'position' && moment.position.epochNumber > ownNumber)
     ) {
@@ -76,8 +77,8 @@ export class PastService implements NodePast {
     signal: AbortSignal,
     work: (past: Past, engine: Engine) => Promise<Result>,
   ): Promise<Result> {
-    const { clock, readableEngine } = this.#host;
-    const engine = readableEngine();
+    const { clock, readGate } = this.shared;
+    const engine = readGate.readableEngine();
     if (this.#running[kind] >= RUNNING_MAX[kind]) {
       throw new ShiplogError('overloaded', `this node is working on ${RUNNING_MAX[kind]} ${kind} already`);
     }
@@ -90,7 +91,7 @@ export class PastService implements NodePast {
       return await work(new Past({ engine, clock, archive, signal, ...arrival }), engine);
     } catch (cause) {
       signal.throwIfAborted();
-      if (this.#host.engine() === engine) throw cause;
+      if (this.shared.generation.engine === engine) throw cause;
       // The engine was closed under the request, so the original error only says that a file is gone.
       throw new ShiplogError('not-ready', 'this node replaced its data during the request', { cause });
     } finally {
@@ -99,7 +100,8 @@ export class PastService implements NodePast {
   }
 
   async #openArchive(engine: Engine, signal: AbortSignal): Promise<ArchivedPast | undefined> {
-    const { archiveStore: store, clock, logger } = this.#host;
+    const { node, clock, logger } = this.shared;
+    const store = node.archive?.store;
     if (store === undefined) return undefined;
     try {
       return await ArchivedPast.open({ store, clock, signal, engine });

@@ -3,21 +3,16 @@
  * current rows, and the keys stay reserved for its retry. See lib/write/locks/README.md.
  */
 import { MIB } from '../base/limits.ts';
-import type { Environment } from '../env/environment.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { formatDeadline } from '../protocol/row.ts';
 import { type ReservationRequest, type ReservationRow } from '../protocol/reservation-document.ts';
 import { valueDocumentOf } from '../protocol/value.ts';
 import { KeptReservations } from '../write/locks/kept-reservations.ts';
-import type { ReadResult, Reads } from './read-api.ts';
+import type { ReadResult } from './read-api.ts';
+import type { ReadService } from './read-service.ts';
 import type { Batch, BatchResult, BatchWrite, WriteCondition } from './write-api.ts';
-import type { WriteTarget } from './write-target.ts';
-
-export interface ReservationHost extends Pick<Environment, 'clock' | 'random'> {
-  readonly target: () => WriteTarget | undefined;
-  /** Waits until reads may show the write at `lsn`, or that the key is missing. */
-  readonly untilEverywhere: (lsn: number | undefined, key: string) => Promise<unknown> | undefined;
-}
+import { Component } from '../cluster/component.ts';
+import type { ServiceState } from './service-state.ts';
 
 /** @param onWritten is called when the batch is synced on this node, before the replicas have confirmed it. */
 type ExecuteBatch = (writes: readonly BatchWrite[], onWritten?: () => void) => Promise<BatchResult>;
@@ -29,15 +24,14 @@ type ExecuteBatch = (writes: readonly BatchWrite[], onWritten?: () => void) => P
 const ROWS_MAX = 256;
 const ROW_BYTES_MAX = MIB;
 
-export class ReservingBatches {
-  readonly #host: ReservationHost;
-  readonly #reads: Pick<Reads, 'read'>;
+export class ReservingBatches extends Component<ServiceState> {
+  readonly #reads: Pick<ReadService, 'read'>;
   readonly #kept: KeptReservations;
 
-  constructor(host: ReservationHost, reads: Pick<Reads, 'read'>) {
-    this.#host = host;
+  constructor(shared: ServiceState, reads: Pick<ReadService, 'read'>) {
+    super(shared);
     this.#reads = reads;
-    this.#kept = new KeptReservations(host);
+    this.#kept = new KeptReservations(shared.environment);
   }
 
   async execute(
@@ -61,7 +55,7 @@ export class ReservingBatches {
     resumed?.end();
     let result = retry && (await retry);
     if (result?.outcome === 'written') return result;
-    let reservation = await this.#host.target()?.locks.reserve(keys);
+    let reservation = await this.shared.generation.current?.locks.reserve(keys);
     const endReservation = (): void => {
       reservation?.end();
       reservation = undefined;
@@ -89,7 +83,7 @@ export class ReservingBatches {
       if (bytes > ROW_BYTES_MAX) return undefined;
       rows.set(key, row);
     }
-    for (const [key, row] of rows) await this.#host.untilEverywhere(row?.position.lsn, key);
+    for (const [key, row] of rows) await this.shared.step.untilEverywhere(row?.position.lsn, key);
     return Array.from(rows, ([key, row]) => documentOf(key, row));
   }
 }

@@ -1,96 +1,11 @@
 /** The writes that a client can request, and their results. */
-import type { ForwardedBulkRequest } from '../cluster/forwarding/forwarded-bulk-request.ts';
-import type { ForwardListener, ForwardedWrite, WriteRoute } from '../cluster/forwarding/forwarded-write.ts';
-import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
-import type { KeyRange } from '../protocol/key-range.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RequestedOperation } from '../protocol/requested-operation.ts';
-import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { Commit, PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
 import type { ReservationDocument, ReservationRequest } from '../protocol/reservation-document.ts';
-import type { PageHold } from '../write/pages/page-keeper.ts';
-import type { InvalidationWait } from '../write/locks/lock-table.ts';
-
-/** Executes writes on this node, which has to be the primary. */
-export interface Writes {
-  /**
-   * Commits a write, and reports the result when the write is as durable as requested.
-   *
-   * A refusal, such as a failed condition, depends on earlier writes. The refusal is reported when those
-   * writes have reached the requested durability.
-   *
-   * This method does not throw. It passes a ShiplogError to `onFailed`:
-   * - `not-primary`, `overloaded`, `disk-full`, `stopping`, `too-few-members`, `too-few-replicas`,
-   *   `batch-too-large`, `quota-exceeded`, `damages-collection`, `evictable-queue`:
-   *   nothing was written.
-   * - `not-a-number`, `out-of-range`, `limit-reached`: an increment was refused, and nothing was written.
-   * - `idempotency-key-reused`: a different request has used this idempotency key, and nothing was written.
-   * - `ack-timeout`: the write is stored here, but too few replicas have confirmed it.
-   * - `outcome-unknown`: the write may or may not survive.
-   */
-  execute(write: WriteRequest): void;
-
-  /** Explains a recent write that arrived at the monotonic time `sinceMs`. A node without data returns nothing. */
-  syncTimesOf(lsn: number, sinceMs: number): SyncTimes | undefined;
-
-  /** True while the lock table holds a write, which a later write of another key would overtake. */
-  readonly holdsWrites: boolean;
-
-  /** Names the cache for which a recent write has waited. `sinceMs` is the monotonic time of its arrival. */
-  invalidationWaitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined;
-
-  /** Keeps pages from being deleted until their root follows. @throws ShiplogError `not-primary`. */
-  holdPages(): PageHold;
-
-  /**
-   * Waits until SQLite has applied the writes so far, if it is far behind. The call never rejects: it stops
-   * waiting if the signal aborts, the disk is full, or half a minute has passed.
-   */
-  untilBacklogApplied(signal: AbortSignal): Promise<void>;
-
-  /**
-   * Deletes the existing keys in the range. Keys that are written during the deletion are kept.
-   *
-   * It deletes in key order, in batches, and yields the progress after each batch. If the caller stops
-   * iterating, the deletion ends within a few batches.
-   * @throws ShiplogError with the codes of `execute` and `Reads.listKeys`. Earlier batches stay deleted.
-   */
-  deleteKeys(range: KeyRange, durability?: WriteDurability): AsyncIterable<KeyRemoval>;
-}
-
-/** Finds the node that has to execute a write, and forwards writes to it. */
-export interface WriteRouting {
-  /**
-   * Returns where a write has to go. While the primary is changing, it returns a promise that settles after
-   * the change.
-   * @throws ShiplogError `no-primary`, `read-only-replica`, `not-ready` or `stopping`.
-   */
-  writeRoute(): WriteRoute | Promise<WriteRoute>;
-
-  /**
-   * Forwards a client's write to the primary. The listener is called when reads on this node can see the
-   * write. Until then, the caller must not change the write's body.
-   *
-   * If the primary changes meanwhile, the write waits for the new primary. The write is resent only if there
-   * is no risk of executing it twice.
-   * @param durability extends the timeout by the time that replicas may take to confirm the write.
-   */
-  forward(
-    primaryUrl: string,
-    write: ForwardedWrite,
-    listener: ForwardListener,
-    durability?: WriteDurability,
-  ): void;
-
-  /**
-   * Forwards an import, an undo or a range delete, and resolves when the primary's response begins.
-   * @throws TransportError, as does the response's body, if the link breaks or the primary falls silent.
-   */
-  forwardBulkRequest(primaryUrl: string, request: ForwardedBulkRequest): Promise<TransportResponse>;
-}
 
 export type WriteRequest = PlainSet | SingleWrite | Batch;
 
@@ -284,9 +199,9 @@ export interface KeyRemoval {
   readonly position: Position | null;
 }
 
-/** Executes a batch with `Writes.execute`, and returns the result as a promise. */
+/** Executes a batch with `WriteService.execute`, and returns the result as a promise. */
 export function executeBatch(
-  writes: Pick<Writes, 'execute'>,
+  writes: { execute(write: WriteRequest): void },
   batch: Batch['writes'],
   durability: WriteDurability = {},
   options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName' | 'keyReservation' | 'caller'> = {},

@@ -2,7 +2,6 @@
  * Routes writes to the primary. This module has both sides: forwarding on a replica, and receiving on the
  * primary.
  */
-import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { ForwardedBulkRequest } from '../cluster/forwarding/forwarded-bulk-request.ts';
@@ -16,74 +15,46 @@ import { Forwarding } from '../cluster/forwarding/forwarding.ts';
 import { RepeatedForward } from '../cluster/forwarding/repeated-forward.ts';
 import { WriteIntake } from '../cluster/forwarding/write-intake.ts';
 import type { Member } from '../cluster/membership/member-list.ts';
-import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { isChanging, UNPROVEN } from '../cluster/role-machine.ts';
-import type { Transport, TransportRequest, TransportResponse } from '../env/network/transport.ts';
-import type { Logger } from '../env/observe/logger.ts';
-import { type Clock, deadlineAfter } from '../env/time/clock.ts';
+import type { TransportRequest, TransportResponse } from '../env/network/transport.ts';
+import { deadlineAfter } from '../env/time/clock.ts';
 import { strongerAck } from '../protocol/ack-level.ts';
-import type { AckSettings } from '../write/ack-policy.ts';
 import type { AwaitedPositions } from './awaited-positions.ts';
-import type { EngineSource } from './engine-source.ts';
-import type { WriteDurability, WriteRouting } from './write-api.ts';
-
-export interface RoutingHost extends Pick<EngineSource, 'state' | 'engine'> {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /**
-   * The transport for writes that are forwarded as separate HTTP requests. Such a request carries the
-   * client's access token. This transport never adds the node's own token.
-   */
-  readonly clientTransport: Transport;
-  /**
-   * The transport for the persistent connection on which this node forwards writes to the primary. It sends
-   * this node's own access token.
-   */
-  readonly peerTransport: Transport;
-  readonly ownUrl: string;
-  readonly replicaWrites: 'forward' | 'redirect' | 'reject';
-  /** Fires when the node's role, upstream or epoch history changes. */
-  readonly changes: Broadcast;
-  readonly nodeId: () => string;
-  /** Returns the current settings, which may change while the node runs. */
-  readonly settings: () => AckSettings & { readonly forwardTimeoutMs: number };
-  readonly members: () => readonly Member[];
-  /** Returns the URL of the node that this node follows, or null if it follows none. */
-  readonly upstreamUrl: () => string | null;
-  readonly upstreamStatus: () => UpstreamLink['status'];
-  readonly hasArbiter: boolean;
-  /** Returns true if a replica would take over by itself, should the primary be gone. */
-  readonly expectsFailover: () => boolean;
-  /** Returns the error that explains why the node serves no requests in its current state. */
-  readonly notReady: () => ShiplogError;
-}
+import type { WriteDurability } from './write-api.ts';
+import { Component } from '../cluster/component.ts';
+import type { ServiceState } from './service-state.ts';
 
 /** A write waits this much longer for a restarted primary, so that it outlasts a challenge. */
 const PROOF_MS = 5_000;
 
 const LOCAL: WriteRoute = { kind: 'local' };
 
-export class WriteRouter implements WriteRouting {
-  readonly #host: RoutingHost;
+/** Finds the node that has to execute a write, and forwards writes to it. */
+export class WriteRouter extends Component<ServiceState> {
   readonly #forwarding: Forwarding;
 
-  constructor(host: RoutingHost, awaited: AwaitedPositions) {
-    this.#host = host;
+  constructor(shared: ServiceState, awaited: AwaitedPositions) {
+    super(shared);
     this.#forwarding = new Forwarding({
-      transport: host.clientTransport,
-      peerTransport: host.peerTransport,
-      clock: host.clock,
-      nodeId: host.nodeId,
-      clusterId: () => host.engine()?.clusterId ?? null,
-      ownUrl: host.ownUrl,
+      transport: shared.clientTransport,
+      peerTransport: shared.environment.transport,
+      clock: shared.clock,
+      nodeId: () => shared.directory.identity.nodeId,
+      clusterId: () => shared.generation.engine?.clusterId ?? null,
+      ownUrl: shared.node.advertiseUrl,
       awaited,
-      epochId: () => host.engine()?.history.current?.id,
+      epochId: () => shared.generation.engine?.history.current?.id,
       forwardsTo: (url) => this.#forwardsTo(url),
-      expectsFailover: host.expectsFailover,
+      expectsFailover: () => shared.policy.status()?.isPossible === true,
       routeAfter: (formerUrl, epochId, sentMs) => this.#routeAfter(formerUrl, epochId, sentMs),
     });
   }
 
+  /**
+   * Returns where a write has to go. While the primary is changing, it returns a promise that settles after
+   * the change.
+   * @throws ShiplogError `no-primary`, `read-only-replica`, `not-ready` or `stopping`.
+   */
   writeRoute(): WriteRoute | Promise<WriteRoute> {
     return this.isPrimaryChanging
       ? this.untilRoleSettled().then(() => this.#currentRoute())
@@ -96,24 +67,24 @@ export class WriteRouter implements WriteRouting {
    * counts too, because a takeover soon follows the vote.
    */
   get isPrimaryChanging(): boolean {
-    const state = this.#host.state();
-    if (state === 'promised') return this.#host.hasArbiter;
-    return isChanging(state) || (state === 'following' && this.#host.upstreamUrl() === null);
+    const state = this.shared.role.state;
+    if (state === 'promised') return this.shared.node.arbiter !== undefined;
+    return isChanging(state) || (state === 'following' && this.shared.upstreamAddress.url === null);
   }
 
   /** Waits for a limited time while a new primary takes over, or a restarted one proves itself. */
   async untilRoleSettled(): Promise<void> {
-    const { changes, clock, settings } = this.#host;
-    const waitMs = settings().forwardTimeoutMs + (this.#host.state() === 'proving' ? PROOF_MS : 0);
+    const { role, clock, live } = this.shared;
+    const waitMs = live().forwardTimeoutMs + (this.shared.role.state === 'proving' ? PROOF_MS : 0);
     const deadline = deadlineAfter(clock, waitMs, () => new Error('the deadline'));
     while (this.isPrimaryChanging && !deadline.signal.aborted) {
-      await changes.next(deadline.signal).catch(() => {});
+      await role.changes.next(deadline.signal).catch(() => {});
     }
     deadline.cancel();
   }
 
   #currentRoute(): WriteRoute {
-    const state = this.#host.state();
+    const state = this.shared.role.state;
     switch (state) {
       case 'primary':
         return LOCAL;
@@ -128,11 +99,11 @@ export class WriteRouter implements WriteRouting {
       case 'promised':
         throw expectedError('no-primary', `the primary is changing: this node is ${state}`);
       default:
-        throw this.#host.notReady();
+        throw this.shared.readGate.notReady();
     }
-    const { replicaWrites } = this.#host;
-    const upstreamUrl = this.#host.upstreamUrl();
-    const { isReplaced = false } = this.#host.upstreamStatus() ?? {};
+    const { replicaWrites } = this.shared.node;
+    const upstreamUrl = this.shared.upstreamAddress.url;
+    const { isReplaced = false } = this.shared.upstream.status ?? {};
     const primaryUrl = this.#primary()?.url ?? upstreamUrl!;
     if (isReplaced) {
       throw new ShiplogError(
@@ -157,8 +128,8 @@ export class WriteRouter implements WriteRouting {
 
   /** Returns the primary's URL, or undefined unless this node is a replica that receives the log now. */
   followedPrimaryUrl(): string | undefined {
-    const upstreamUrl = this.#host.upstreamUrl();
-    const isStreaming = upstreamUrl !== null && this.#host.upstreamStatus()?.isConnected === true;
+    const upstreamUrl = this.shared.upstreamAddress.url;
+    const isStreaming = upstreamUrl !== null && this.shared.upstream.status?.isConnected === true;
     return isStreaming ? this.#peerUrlOfPrimary(upstreamUrl) : undefined;
   }
 
@@ -167,29 +138,37 @@ export class WriteRouter implements WriteRouting {
    * known to work, while the one that the primary advertises may be unreachable from here.
    */
   #peerUrlOfPrimary(upstreamUrl: string): string {
-    const isDirect = this.#host.upstreamStatus()?.heartbeat?.path.length === 1;
+    const isDirect = this.shared.upstream.status?.heartbeat?.path.length === 1;
     return isDirect ? upstreamUrl : (this.#primary()?.url ?? upstreamUrl);
   }
 
   /** Returns the primary's entry in the member list. */
   #primary(): Member | undefined {
-    const primaryId = this.#host.upstreamStatus()?.heartbeat?.path[0];
-    return this.#host.members().find((member) => member.nodeId === primaryId);
+    const primaryId = this.shared.upstream.status?.heartbeat?.path[0];
+    return this.shared.members.all.find((member) => member.nodeId === primaryId);
   }
 
+  /**
+   * Forwards a client's write to the primary. The listener is called when reads on this node can see the
+   * write. Until then, the caller must not change the write's body.
+   *
+   * If the primary changes meanwhile, the write waits for the new primary. The write is resent only if there
+   * is no risk of executing it twice.
+   * @param durability extends the timeout by the time that replicas may take to confirm the write.
+   */
   forward(
     primaryUrl: string,
     write: ForwardedWrite,
     listener: ForwardListener,
     { ack, timeoutMs }: WriteDurability = {},
   ): void {
-    const live = this.#host.settings();
+    const live = this.shared.live();
     const level = strongerAck(ack ?? live.ackDefault, live.ackMinimum);
     const ackTimeoutMs = level === 'memory' || level === 'local' ? 0 : (timeoutMs ?? LIMITS.ackTimeoutMs);
     const totalMs = live.forwardTimeoutMs + ackTimeoutMs;
     const isIdempotent = write.headers['idempotency-key'] !== undefined;
     if (!isIdempotent) return this.#forwarding.forward(primaryUrl, write, totalMs, listener);
-    const { clock } = this.#host;
+    const { clock } = this.shared;
     const send = (url: string, timeoutMs: number, attempt: ForwardListener): void =>
       this.#forwarding.forward(url, write, timeoutMs, attempt);
     send(
@@ -205,8 +184,12 @@ export class WriteRouter implements WriteRouting {
     );
   }
 
+  /**
+   * Forwards an import, an undo or a range delete, and resolves when the primary's response begins.
+   * @throws TransportError, as does the response's body, if the link breaks or the primary falls silent.
+   */
   forwardBulkRequest(primaryUrl: string, request: ForwardedBulkRequest): Promise<TransportResponse> {
-    return this.#forwarding.forwardBulkRequest(primaryUrl, request, this.#host.settings().forwardTimeoutMs);
+    return this.#forwarding.forwardBulkRequest(primaryUrl, request, this.shared.live().forwardTimeoutMs);
   }
 
   #forwardsTo(url: string): boolean {
@@ -233,10 +216,10 @@ export class WriteRouter implements WriteRouting {
     epochId: string | undefined,
     sentMs: number,
   ): Promise<WriteRoute | undefined> {
-    const { changes, clock, settings } = this.#host;
+    const { role, clock, live } = this.shared;
     const deadline = deadlineAfter(
       clock,
-      sentMs + settings().forwardTimeoutMs - clock.monotonicMs(),
+      sentMs + live().forwardTimeoutMs - clock.monotonicMs(),
       () => new Error('the deadline'),
     );
     try {
@@ -245,11 +228,11 @@ export class WriteRouter implements WriteRouting {
         if (
           route.kind !== 'forward' ||
           route.primaryUrl !== formerUrl ||
-          this.#host.engine()?.history.current?.id !== epochId
+          this.shared.generation.engine?.history.current?.id !== epochId
         ) {
           return route;
         }
-        await changes.next(deadline.signal);
+        await role.changes.next(deadline.signal);
       }
     } catch {
       return undefined;
@@ -263,12 +246,12 @@ export class WriteRouter implements WriteRouting {
    * @throws ShiplogError `other-cluster`.
    */
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
-    const { clock, logger } = this.#host;
+    const { clock, logger } = this.shared;
     const clusterId = request.headers['shiplog-cluster'];
-    if (clusterId !== this.#host.engine()?.clusterId) {
+    if (clusterId !== this.shared.generation.engine?.clusterId) {
       throw new ShiplogError(
         'other-cluster',
-        `this node belongs to cluster ${this.#host.engine()?.clusterId}, ` +
+        `this node belongs to cluster ${this.shared.generation.engine?.clusterId}, ` +
           `not to ${String(clusterId).slice(0, 100)}`,
       );
     }

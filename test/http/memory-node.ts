@@ -3,7 +3,8 @@
  * so tests can spell out positions. Its clock stands still, unless it has replicas.
  */
 import { createSandbox } from 'sinon';
-import { type Writes, executeBatch } from '../../lib/services/write-api.ts';
+import { executeBatch } from '../../lib/services/write-api.ts';
+import type { WriteService } from '../../lib/services/write-service.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
@@ -36,7 +37,7 @@ export class MemoryNode {
   readonly node: Node;
   readonly clock: FakeClock;
   /** A test's own writes pass by the stubs that it installs later. */
-  readonly #writes: Pick<Writes, 'execute'>;
+  readonly #writes: Pick<WriteService, 'execute'>;
   #ticker: NodeJS.Timeout | undefined;
 
   private constructor(node: Node, clock: FakeClock) {

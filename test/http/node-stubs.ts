@@ -6,9 +6,11 @@ import type {
   ForwardedWrite,
   WriteRoute,
 } from '../../lib/cluster/forwarding/forwarded-write.ts';
-import type { LeasedReadsApi } from '../../lib/cluster/read-leases/leased-reads-api.ts';
-import type { BatchWrite, WriteDurability, WriteRequest, Writes } from '../../lib/services/write-api.ts';
-import type { NodeApi, PeerApi } from '../../lib/node/node-api.ts';
+import type { LeasedReads } from '../../lib/cluster/read-leases/leased-reads.ts';
+import type { BatchWrite, WriteDurability, WriteRequest } from '../../lib/services/write-api.ts';
+import type { WriteService } from '../../lib/services/write-service.ts';
+import type { NodeApi } from '../../lib/node/node-api.ts';
+import type { PeerService } from '../../lib/node/peer-service.ts';
 import { type ByteRange, decodeOperations } from '../../lib/protocol/operation-codec.ts';
 import type { DataOperation } from '../../lib/protocol/operation.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
@@ -23,7 +25,7 @@ export class NodeStubs {
     readonly durability: WriteDurability;
   }[] = [];
   readonly #node: NodeApi;
-  readonly #execute: Writes['execute'];
+  readonly #execute: WriteService['execute'];
   readonly #stepStubs = createSandbox();
   #exportTable: NodeApi['reads']['exportTable'] | undefined;
 
@@ -95,8 +97,8 @@ export class NodeStubs {
 
   /** Answers forwarded writes in place of a primary. */
   forwardAnswer(answer: (write: ForwardedWrite) => Promise<ForwardedResponse | 'local'>): void {
-    this.#node.routing.forward = (primaryUrl, write, listener, durability = {}) => {
-      this.forwarded.push({ primaryUrl, write, durability });
+    this.#node.routing.forward = (primaryUrl, write, listener, durability) => {
+      this.forwarded.push({ primaryUrl, write, durability: durability ?? {} });
       answer(write).then(
         (response) => listener.onAnswer(response),
         (error: unknown) => listener.onFailed(error),
@@ -105,16 +107,16 @@ export class NodeStubs {
   }
 
   /** Answers the requests of other nodes: for the log, for a snapshot, and under `/peer/`. */
-  serve(serve: PeerApi['serveSnapshot']): void {
+  serve(serve: PeerService['serveSnapshot']): void {
     Object.assign(this.#node.peers, { serveLog: serve, serveSnapshot: serve, servePeer: serve });
   }
 
   /** Lets the node count as in step with a cluster, apart from these changes. */
-  step(changes: Partial<LeasedReadsApi> = {}): void {
+  step(changes: Partial<LeasedReads> = {}): void {
     this.#stepStubs.restore();
     const inStep = { isSure: true, untilSure: () => Promise.resolve() };
     for (const [name, value] of Object.entries({ ...inStep, ...changes })) {
-      this.#stepStubs.stub(this.#node.step, name as keyof LeasedReadsApi).value(value);
+      this.#stepStubs.stub(this.#node.step, name as keyof LeasedReads).value(value);
     }
   }
 }

@@ -4,7 +4,7 @@ import { StepPace } from '../../lib/cluster/read-leases/step-pace.ts';
 import { untilBackupShown } from '../../lib/http/data/until-shown.ts';
 import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
 import { ACCEPTS_STALE } from '../../lib/protocol/read-level.ts';
-import { FILLS_PATH } from '../../lib/services/fill-reads.ts';
+import { FILLS_PATH } from '../../lib/services/position-questions.ts';
 import { ArbitratedCluster } from '../cluster/auto-failover/arbitrated-cluster.ts';
 import { promote } from '../cluster/promotion/three-nodes.ts';
 import { StampedCalls, requestOf } from '../faults/simulation/stamped-calls.ts';

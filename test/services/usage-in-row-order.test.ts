@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { EngineSource } from '../../lib/services/engine-source.ts';
+import type { ReadGate } from '../../lib/cluster/read-gate.ts';
 import { UsageScans } from '../../lib/services/keys/usage-scans.ts';
 import { pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { UsageDocument } from '../../lib/protocol/usage-document.ts';
@@ -54,7 +54,7 @@ describe('the usage of a prefix that is read in row order', () => {
   function measure(storeOf: () => Scanner, prefix = '', delimiter = '/'): Promise<UsageDocument> {
     sliceCounts = { byKey: 0, byRow: 0 };
     const source = { readableEngine: () => ({ store: storeOf(), table: { nowMs: () => NOW_MS } }) };
-    const scans = new UsageScans(source as unknown as EngineSource);
+    const scans = new UsageScans(source as unknown as ReadGate);
     return scans.run({ prefix, delimiter, limit: 5 }, new AbortController().signal);
   }
 

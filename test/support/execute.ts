@@ -9,12 +9,13 @@ import type {
   ConditionalOperation,
 } from '../../lib/write/commit-request.ts';
 import type { GroupCommit } from '../../lib/write/group-commit.ts';
-import type { WriteCondition, WriteDurability, WriteResult, Writes } from '../../lib/services/write-api.ts';
+import type { WriteCondition, WriteDurability, WriteResult } from '../../lib/services/write-api.ts';
+import type { WriteService } from '../../lib/services/write-service.ts';
 
 type CommitOptions = Pick<Commit, 'awaitsSync' | 'request' | 'quota' | 'origin' | 'ownLocks'>;
 
 export function executeSingle(
-  writes: Writes,
+  writes: WriteService,
   operation: RequestedOperation,
   condition: WriteCondition,
   durability: WriteDurability = {},

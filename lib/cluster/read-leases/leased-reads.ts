@@ -18,7 +18,6 @@ import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
 import { DRIFT_MAX, LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX } from './step-pace.ts';
-import type { LeasedReadsApi } from './leased-reads-api.ts';
 
 /** How long a read waits for the other nodes. A replica that is silent for this long has lost its lease. */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
@@ -47,7 +46,8 @@ export interface LeasedReadsOptions {
   readonly minAppliedChanges: Broadcast;
 }
 
-export class LeasedReads implements LeasedReadsApi {
+/** Lets a read find out whether this node is "in step": up to date with every acknowledged write. */
+export class LeasedReads {
   /** Fires when `minAppliedLsn` may have risen. */
   readonly minAppliedChanges: Broadcast;
   readonly #options: LeasedReadsOptions;
@@ -88,18 +88,27 @@ export class LeasedReads implements LeasedReadsApi {
       : upstream.minAppliedLsn;
   }
 
+  /** The LSN through which no automatic failover discards the log. It is Infinity without an arbiter. */
   get replicatedLsn(): number {
     const { role, upstream } = this.#options;
     const lsn = this.#replicated.replicatedLsn;
     return lsn !== Number.POSITIVE_INFINITY || commitsWrites(role.state) ? lsn : upstream.replicatedLsn;
   }
 
+  /**
+   * The reason why reads on this node may miss an acknowledged write. It is undefined if this node is up to
+   * date, or if the cluster does not use `ack=step`.
+   */
   get doubt(): StepDoubt | undefined {
     if (!this.isInUse || this.isInStep) return undefined;
     const { state } = this.#options.role;
     return state === 'primary' || state === 'proving' ? 'alone' : 'behind';
   }
 
+  /**
+   * True if a read on this node can't count as current. That is any `doubt`, except that of a primary which only
+   * an operator can replace: it goes on taking writes, so it has the latest ones.
+   */
   get mayBeStale(): boolean {
     if (this.doubt === undefined) return false;
     const { role, generation } = this.#options;
@@ -108,19 +117,27 @@ export class LeasedReads implements LeasedReadsApi {
     return leases === undefined || leases.mayBeReplaced || leases.minAppliedLsn < 0;
   }
 
+  /** True if this is a primary that another node may have replaced, by a takeover or by an operator's promotion. */
   get mayBeDeposed(): boolean {
     if (this.doubt !== 'alone') return false;
     return this.mayBeStale || this.#options.generation.downstream!.leases.successors.mayHaveTakenOver;
   }
 
+  /** Call this again and again while a read waits. A primary then removes a silent holder without delay. */
   noteWaitingRead(): void {
     this.#options.generation.downstream?.leases.noteWaitingRead();
   }
 
+  /** This is true if reads on this node show every write that any node has acknowledged. */
   get isSure(): boolean {
     return this.#options.keepsStep() && this.isInStep;
   }
 
+  /**
+   * Resolves once reads on this node show every acknowledged write.
+   * @throws ShiplogError `not-in-step` after `waitMs`, or `bad-request` if the cluster does not use
+   * `ack=step`.
+   */
   async untilSure(waitMs: number, signal?: AbortSignal): Promise<void> {
     if (!this.isInUse) {
       throw new ShiplogError(
@@ -146,6 +163,13 @@ export class LeasedReads implements LeasedReadsApi {
     return expectedError('not-in-step', `${this.#options.node.name} ${why}`);
   }
 
+  /**
+   * Delays the response to a read until the key's last write is applied on every node that serves
+   * up-to-date reads. Otherwise a client could get the new value here, and then the old value elsewhere.
+   * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
+   * @returns undefined if no wait is needed. If the wait ends early because this node falls out of step, the
+   * promise gives that doubt. It holds for the read even if the node is back in step a moment later.
+   */
   untilEverywhere(
     lsn: number | undefined,
     key: string | ByteRange,
@@ -165,6 +189,10 @@ export class LeasedReads implements LeasedReadsApi {
     return dependsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(dependsOnLsn);
   }
 
+  /**
+   * Returns the LSN of the last write that decides what a read of this key shows.
+   * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
+   */
   dependsOnLsn(lsn: number | undefined, key: string | ByteRange): number {
     const { engine } = this.#options.generation;
     return lsn ?? engine?.table.lastLsnOf(typeof key === 'string' ? key : textOf(key)) ?? 0;

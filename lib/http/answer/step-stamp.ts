@@ -3,7 +3,7 @@
  * read may be stale, and a failover may lose a write.
  */
 import type { StepDoubt } from '../../protocol/status-document.ts';
-import type { LeasedReadsApi } from '../../cluster/read-leases/leased-reads-api.ts';
+import type { LeasedReads } from '../../cluster/read-leases/leased-reads.ts';
 
 /** The facts about a request that its `Shiplog-Step` header depends on. */
 export interface StampedRequest {
@@ -15,7 +15,7 @@ export interface StampedRequest {
 }
 
 /** Returns the value of the `Shiplog-Step` header, or undefined to omit it. Call this just before sending. */
-export function stepStamp(request: StampedRequest, step: LeasedReadsApi): StepDoubt | undefined {
+export function stepStamp(request: StampedRequest, step: LeasedReads): StepDoubt | undefined {
   if (request.isVerified) return undefined;
   const doubt = request.earlierDoubt ?? step.doubt;
   // The primary executes a write, so this replica's lag does not affect it.
@@ -23,7 +23,7 @@ export function stepStamp(request: StampedRequest, step: LeasedReadsApi): StepDo
 }
 
 /** Saves the node's doubt in the request. Call this at the moment of the read or write. */
-export function noteDoubt(request: StampedRequest, step: LeasedReadsApi): void {
+export function noteDoubt(request: StampedRequest, step: LeasedReads): void {
   request.earlierDoubt = step.doubt;
 }
 

@@ -2,7 +2,7 @@
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import type { CallPhases } from '../../protocol/traffic-document.ts';
-import type { Writes } from '../../services/write-api.ts';
+import type { WriteService } from '../../services/write-service.ts';
 import { type DataAnswer, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { SlowCalls } from '../traffic/slow-calls.ts';
 import { type TrafficMeter, isRefusal } from '../traffic/traffic-meter.ts';
@@ -11,12 +11,12 @@ import type { DataRequest } from './data-request.ts';
 export class CallAccounting {
   readonly meter: TrafficMeter;
   readonly slowCalls: SlowCalls;
-  readonly #writes: Pick<Writes, 'syncTimesOf' | 'invalidationWaitOf'>;
+  readonly #writes: Pick<WriteService, 'syncTimesOf' | 'invalidationWaitOf'>;
 
   constructor(
     meter: TrafficMeter,
     slowCalls: SlowCalls,
-    writes: Pick<Writes, 'syncTimesOf' | 'invalidationWaitOf'>,
+    writes: Pick<WriteService, 'syncTimesOf' | 'invalidationWaitOf'>,
   ) {
     this.meter = meter;
     this.slowCalls = slowCalls;

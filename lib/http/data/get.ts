@@ -2,7 +2,8 @@
 import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import { isBinary } from '../../protocol/value.ts';
-import type { ReadResult, Reads } from '../../services/read-api.ts';
+import type { ReadResult } from '../../services/read-api.ts';
+import type { ReadService } from '../../services/read-service.ts';
 import { keyInPath } from '../access/prefix-rules.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import {
@@ -163,7 +164,7 @@ function rowOf(found: ReadResult | undefined): Row | undefined {
 }
 
 /** Creates no string. Returns null if the key is known to be missing, and undefined on a cache miss. */
-function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
+function cachedRow(reads: ReadService, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
   const row = hot?.rows.find(key.bytes, key.start, key.end);
   if (hot === undefined || row === undefined) return undefined;

@@ -36,7 +36,7 @@ export function levelOf(node: ReadingNode, { level }: Freshness): ReadLevel {
  * Waits until the node is as fresh as the request demands. The request is dropped if its client disconnects
  * meanwhile, because a write must not take effect minutes after the client has given up.
  * @throws ClientGoneError if the client disconnects.
- * @throws ShiplogError from `Reads.waitFor`, `LeasedReadsApi.untilSure`, `CurrentReadsApi.untilCurrent` or
+ * @throws ShiplogError from `ReadService.waitFor`, `LeasedReads.untilSure`, `CurrentReads.untilCurrent` or
  * `RequestHead.checkAccess`.
  */
 export async function untilShown(

@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { ReadLevel } from '../../protocol/read-level.ts';
-import type { CurrentReadsApi } from '../../services/read-api.ts';
+import type { CurrentReads } from '../../services/freshness/current-reads.ts';
 
 /** A watch makes its node keep this bound, and so renew its confirmation at half of it. */
 const KEPT_BOUND_MS = 2_000;
@@ -17,12 +17,12 @@ interface AskedFreshness {
 }
 
 export class WatchCurrency {
-  readonly #current: CurrentReadsApi;
+  readonly #current: CurrentReads;
   readonly #asked: AskedFreshness;
   /** A long poll's `wait` may be shorter than a round trip or a failover, so it can only lengthen this. */
   readonly #patienceMs: number;
 
-  constructor(current: CurrentReadsApi, asked: AskedFreshness) {
+  constructor(current: CurrentReads, asked: AskedFreshness) {
     this.#current = current;
     this.#asked = asked;
     this.#patienceMs = Math.max(asked.waitMs, LIMITS.positionWaitMs);

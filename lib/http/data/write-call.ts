@@ -5,7 +5,8 @@ import type {
   ForwardedResponse,
   WriteRoute,
 } from '../../cluster/forwarding/forwarded-write.ts';
-import type { PlainSet, PlainSetListener, WriteResult, Writes } from '../../services/write-api.ts';
+import type { PlainSet, PlainSetListener, WriteResult } from '../../services/write-api.ts';
+import type { WriteService } from '../../services/write-service.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
@@ -30,7 +31,7 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
  * A `/set` without a condition or an idempotency key is just its bytes. Any other write is a function that executes
  * it and may hash the request, which a forwarding replica saves.
  */
-export type ParsedWrite = PlainSet | ((writes: Writes) => void);
+export type ParsedWrite = PlainSet | ((writes: WriteService) => void);
 
 /** A batch that is slow to parse is slow to execute too. It pauses in between, so that other requests get their answers. */
 const SLOW_PARSE_MS = 40;

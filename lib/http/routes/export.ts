@@ -6,7 +6,8 @@ import { isDiskFull, ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { loggedMessage } from '../../env/observe/logged-key.ts';
-import type { Reads, TableExport } from '../../services/read-api.ts';
+import type { TableExport } from '../../services/read-api.ts';
+import type { ReadService } from '../../services/read-service.ts';
 import type { Grant } from '../access/grant.ts';
 import { prefixInQuery } from '../access/prefix-rules.ts';
 import { breakOff } from '../answer/break-off.ts';
@@ -67,7 +68,7 @@ async function handle(ctx: HttpContext, options: RouteOptions): Promise<void> {
  * the whole table, from that number or from an error.
  */
 async function openExport(
-  reads: Reads,
+  reads: ReadService,
   prefix: string,
   grant: Grant,
 ): Promise<{ readonly table: TableExport; readonly keys: number }> {

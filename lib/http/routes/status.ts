@@ -2,7 +2,8 @@
 import { ShiplogError } from '../../base/errors.ts';
 import type { Scope } from '../../protocol/access-token.ts';
 import type { NodeRole, NodeStatus, LimitedStatus } from '../../protocol/status-document.ts';
-import type { NodeApi, Verdict } from '../../node/node-api.ts';
+import type { NodeApi } from '../../node/node-api.ts';
+import type { Verdict } from '../../node/node-report.ts';
 import { noKeys } from '../access/prefix-rules.ts';
 import type { HttpContext, KoaRoute, RouteOptions } from '../http-context.ts';
 import { Query } from '../request/query.ts';

@@ -51,7 +51,7 @@ export class RedisSupport implements NodeExtension {
   }
 
   metricReadings(mayReadKeys: boolean): Promise<readonly MetricReading[]> {
-    return this.queues.metricReadings(mayReadKeys || this.#host.settings().showsQueueNames === true);
+    return this.queues.metricReadings(mayReadKeys || this.#host.live().showsQueueNames === true);
   }
 
   async close(): Promise<void> {
@@ -118,13 +118,13 @@ export class RedisSupport implements NodeExtension {
     const { readCollection } = await import('../collections/collection-read.ts');
     const rows = {
       read: (rowKey: string) => this.#host.reads.read(rowKey),
-      prefetch: (keys: readonly string[]) => this.#host.readableEngine().prefetchFromDisk(keys),
+      prefetch: (keys: readonly string[]) => this.#host.readGate.readableEngine().prefetchFromDisk(keys),
     };
     return readCollection(rows, key, request);
   }
 
   /** Undefined while the node's data is closed. */
   get #path(): RedisWritePath | undefined {
-    return this.#host.engine() && this.#lastPath;
+    return this.#host.generation.engine && this.#lastPath;
   }
 }

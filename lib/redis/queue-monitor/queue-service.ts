@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isShiplogError } from '../../base/errors.ts';
 import { commitsWrites } from '../../cluster/role-machine.ts';
-import { type Clock, sleep } from '../../env/time/clock.ts';
+import { sleep } from '../../env/time/clock.ts';
 import { groupLinesIn } from '../../protocol/collection-mark.ts';
 import { readableText } from '../protocol/member-text.ts';
 import {
@@ -14,24 +14,23 @@ import {
   type Stall,
   byUrgency,
 } from '../../protocol/queues-document.ts';
-import type { EngineSource } from '../../services/engine-source.ts';
+import type { ServiceState } from '../../services/service-state.ts';
 import { type NamedQueue, QUEUES_MAX } from './known-queues.ts';
 import { QueueActivity } from './queue-activity.ts';
 import { QueueCensus } from './queue-census.ts';
 import { QueuePatterns, bullMqMetaKeyOf } from './queue-patterns.ts';
 import { StallTimers } from './stall-timers.ts';
-import type { Reads } from '../../services/read-api.ts';
+import type { ReadService } from '../../services/read-service.ts';
 import type { MetricReading } from '../../env/observe/metric-reading.ts';
 import type { CollectionResult } from '../collections/collection-read.ts';
 import type { CollectionRequest } from '../protocol/collection-document.ts';
 import { QueueReadings } from './queue-readings.ts';
 
-export interface QueueHost extends EngineSource {
-  readonly clock: Clock;
-  readonly settings: () => { readonly queueKeys?: readonly string[]; readonly queueStuckMs?: number };
+export interface QueueHost extends Pick<ServiceState, 'clock' | 'role' | 'generation' | 'readGate'> {
+  readonly live: () => { readonly queueKeys?: readonly string[]; readonly queueStuckMs?: number };
 }
 
-interface QueueReads extends Pick<Reads, 'read'> {
+interface QueueReads extends Pick<ReadService, 'read'> {
   readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined>;
 }
 
@@ -66,7 +65,7 @@ export class QueueService {
   }
 
   get stuckAfterMs(): number {
-    return this.#host.settings().queueStuckMs ?? STUCK_AFTER_MS;
+    return this.#host.live().queueStuckMs ?? STUCK_AFTER_MS;
   }
 
   noteSite(prefix: string): void {
@@ -103,7 +102,7 @@ export class QueueService {
   /** A node that can't read its table still has its other metrics, which say why. */
   async #queuesOfPrimary(): Promise<readonly Queue[]> {
     try {
-      return commitsWrites(this.#host.state()) ? (await this.measureSites()).queues : [];
+      return commitsWrites(this.#host.role.state) ? (await this.measureSites()).queues : [];
     } catch (error) {
       if (isShiplogError(error)) return [];
       throw error;
@@ -113,7 +112,7 @@ export class QueueService {
   async #measureUnder(prefixes: readonly string[], countMax: number): Promise<QueuesDocument> {
     if (prefixes.length > 0) this.#followNode();
     const documents = prefixes.map((prefix) =>
-      this.#census.measure(this.#host.readableEngine(), prefix, this.#activeUnder(prefix)),
+      this.#census.measure(this.#host.readGate.readableEngine(), prefix, this.#activeUnder(prefix)),
     );
     // One site may lie within another.
     const byKey = new Map(documents.flatMap(({ queues }) => queues).map((queue) => [queue.key, queue]));
@@ -127,13 +126,13 @@ export class QueueService {
 
   /** Catches up with a reload of the options, and with a change of the node's role or data. */
   #followNode(): void {
-    const { queueKeys = [] } = this.#host.settings();
+    const { queueKeys = [] } = this.#host.live();
     if (!isDeepStrictEqual(queueKeys, this.#patterns.declared)) {
       this.#patterns = new QueuePatterns(queueKeys);
       this.#census.reset();
       this.#timers?.prune();
     }
-    const engine = commitsWrites(this.#host.state()) ? this.#host.engine() : undefined;
+    const engine = commitsWrites(this.#host.role.state) ? this.#host.generation.engine : undefined;
     if (this.#timers?.follows(engine) === false) {
       this.#timers.stop();
       this.#timers = undefined;
@@ -157,7 +156,7 @@ export class QueueService {
   #isQueue(candidate: NamedQueue): boolean {
     if (!this.#mayBeQueue(candidate)) return false;
     if (candidate.type !== 'stream') return true;
-    const value = this.#host.engine()?.table.get(candidate.key)?.value;
+    const value = this.#host.generation.engine?.table.get(candidate.key)?.value;
     return typeof value === 'string' && groupLinesIn(value) !== undefined;
   }
 
@@ -171,7 +170,7 @@ export class QueueService {
   #isBullMq(candidate: NamedQueue): boolean {
     const metaKey = bullMqMetaKeyOf(candidate);
     try {
-      return metaKey !== undefined && this.#host.engine()?.table.get(metaKey) !== undefined;
+      return metaKey !== undefined && this.#host.generation.engine?.table.get(metaKey) !== undefined;
     } catch (error) {
       // The timers ask during a commit that is already durable. A damaged table must not fail that commit.
       if (isShiplogError(error)) return false;

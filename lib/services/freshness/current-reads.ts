@@ -7,33 +7,20 @@
  */
 import { type ShiplogError, expectedError, isShiplogError } from '../../base/errors.ts';
 import { COMMANDS } from '../../base/installation.ts';
-import type { LeasedReadsApi } from '../../cluster/read-leases/leased-reads-api.ts';
 import { commitsWrites, isEnding } from '../../cluster/role-machine.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { instantOf } from '../../env/time/instant.ts';
 import type { Position } from '../../protocol/position.ts';
 import { type ReadDefaultOption, type ReadLevel, parseReadLevel } from '../../protocol/read-level.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
-import type { EngineSource } from '../engine-source.ts';
-import type { CurrentReadsApi, LastConfirmation, ReadIndex, Reads } from '../read-api.ts';
+import type { LastConfirmation, ReadIndex } from '../read-api.ts';
+import type { ReadService } from '../read-service.ts';
 import type { WriteRouter } from '../write-router.ts';
 import { DataAge } from './data-age.ts';
 import { type Knowledge, decideRead } from './decide-read.ts';
-import {
-  ANSWER_TIMEOUT_MS,
-  POLL_INTERVAL_MS,
-  type QuestionsHost,
-  ReadIndexQuestions,
-} from './read-index-questions.ts';
-
-export interface CurrentReadsHost extends EngineSource, QuestionsHost {
-  readonly nodeName: string;
-  readonly step: LeasedReadsApi;
-  readonly settings: () => { readonly readDefault?: ReadDefaultOption };
-  readonly upstreamUrl: () => string | null;
-  /** Returns for how long this replica has not heard from a primary, or 0 if it follows none. */
-  readonly cutOffMs: () => number;
-}
+import { ANSWER_TIMEOUT_MS, POLL_INTERVAL_MS, ReadIndexQuestions } from './read-index-questions.ts';
+import { Component } from '../../cluster/component.ts';
+import type { ServiceState } from '../service-state.ts';
 
 /** A replica that has just woken from a long stall needs this time to find its primary again. */
 const CUT_OFF_WAIT_MS = 500;
@@ -49,9 +36,9 @@ const ALL_WRITES = 0;
 const IN_STEP: Knowledge = { kind: 'in-step' };
 const LEADING: Knowledge = { kind: 'leading' };
 
-export class CurrentReads implements CurrentReadsApi {
-  readonly #host: CurrentReadsHost;
-  readonly #reads: Pick<Reads, 'visiblePosition' | 'waitFor'>;
+/** Decides whether a node's data is fresh enough for a read, and makes it so on a node that is not in step. */
+export class CurrentReads extends Component<ServiceState> {
+  readonly #reads: Pick<ReadService, 'visiblePosition' | 'waitFor'>;
   readonly #routing: Pick<WriteRouter, 'followedPrimaryUrl'>;
   readonly #questions: ReadIndexQuestions;
   readonly #age: DataAge;
@@ -61,42 +48,57 @@ export class CurrentReads implements CurrentReadsApi {
   };
 
   constructor(
-    host: CurrentReadsHost,
-    reads: Pick<Reads, 'visiblePosition' | 'waitFor'>,
+    shared: ServiceState,
+    reads: Pick<ReadService, 'visiblePosition' | 'waitFor'>,
     routing: Pick<WriteRouter, 'followedPrimaryUrl'>,
   ) {
-    const { clock, state, engine } = host;
-    this.#host = host;
+    super(shared);
+    const { clock, role, generation } = shared;
     this.#reads = reads;
     this.#routing = routing;
-    this.#questions = new ReadIndexQuestions(host);
-    this.#age = new DataAge({ clock, state, engine, renew: (ageMsMax) => this.#renew(ageMsMax) });
+    this.#questions = new ReadIndexQuestions(shared.environment);
+    this.#age = new DataAge({ clock, role, generation, renew: (ageMsMax) => this.#renew(ageMsMax) });
   }
 
+  /** The level of a read that names none. */
   get defaultLevel(): ReadLevel {
-    const text = this.#host.settings().readDefault;
+    const text = this.shared.live().readDefault;
     if (text !== this.#default.text) this.#default = { text, level: parseReadLevel(text ?? 'current')! };
     return this.#default.level;
   }
 
+  /** The node renews this only while bounds are asked for. */
   get confirmation(): LastConfirmation {
     return this.#age.latest;
   }
 
+  /** Returns whether a read may be answered now. A bound counts as a call of `keepWithin`. */
   mayAnswer(level: ReadLevel): boolean {
     if (typeof level === 'number') this.keepWithin(level);
     return level === 'any' || this.#passes(level);
   }
 
+  /** Makes the node renew its confirmation for the next 10 s, so that reads with this bound need not wait. */
   keepWithin(boundMs: number): void {
     this.#age.demand(boundMs);
   }
 
+  /**
+   * Resolves once this node's data is fresh enough for a read that begins now, unless the level is `step`.
+   * @returns the primary's answer, or undefined if this node needed none.
+   * @throws ShiplogError `not-in-step` after `waitMs`, or `not-ready`.
+   */
   async untilCurrent(level: ReadLevel, waitMs: number, signal: AbortSignal): Promise<ReadIndex | undefined> {
-    this.#host.readableEngine();
+    this.shared.readGate.readableEngine();
     return await this.#catchUp(level, waitMs, { signal, isAwaited: () => true });
   }
 
+  /**
+   * Resolves once all nodes in step have the last write that a read has shown, so that no later read misses it.
+   * @param known the result of `untilCurrent` for that read.
+   * @returns the warning for the response, if one remains.
+   * @throws the errors of `untilCurrent`.
+   */
   async untilEverywhere(
     shown: Position,
     known: ReadIndex | undefined,
@@ -104,7 +106,7 @@ export class CurrentReads implements CurrentReadsApi {
     signal: AbortSignal,
   ): Promise<StepDoubt | undefined> {
     const doubt = await this.#untilCovered(shown.lsn, known, waitMs, signal);
-    if (this.#host.readableEngine().history.contains(shown)) return doubt;
+    if (this.shared.readGate.readableEngine().history.contains(shown)) return doubt;
     throw expectedError('not-ready', 'a failover has discarded the write that this read found: read again');
   }
 
@@ -113,7 +115,7 @@ export class CurrentReads implements CurrentReadsApi {
    * @throws ShiplogError `not-in-step` if this node may lack an acknowledged write.
    */
   async readIndex(): Promise<ReadIndex> {
-    const { step } = this.#host;
+    const { step } = this.shared;
     step.noteWaitingRead();
     if (this.#routing.followedPrimaryUrl() !== undefined) {
       const relayed = await this.#catchUp(ALL_WRITES, RELAY_WAIT_MS, { isAwaited: () => true });
@@ -127,8 +129,9 @@ export class CurrentReads implements CurrentReadsApi {
     return { position, isSure: (earlierDoubt ?? lapse ?? step.doubt) === undefined };
   }
 
+  /** Returns the `not-in-step` error of a node that could not catch up. */
   refusal(): ShiplogError {
-    const { nodeName, step } = this.#host;
+    const { node, step } = this.shared;
     const cause =
       step.doubt === 'alone'
         ? 'can not confirm that it is still the primary: `shiplog status` says why'
@@ -136,7 +139,7 @@ export class CurrentReads implements CurrentReadsApi {
           `\`${COMMANDS.promote}\``;
     return expectedError(
       'not-in-step',
-      `${nodeName} may have old data, and ${cause}; to read anyway, add read=any (--allow-stale in commands)`,
+      `${node.name} may have old data, and ${cause}; to read anyway, add read=any (--allow-stale in commands)`,
     );
   }
 
@@ -145,10 +148,10 @@ export class CurrentReads implements CurrentReadsApi {
   }
 
   #knowledge(): Knowledge {
-    const { step, state } = this.#host;
+    const { step, role } = this.shared;
     if (step.isSure) return IN_STEP;
     if (step.mayBeStale) return { kind: 'doubtful', ageMs: this.#age.ms };
-    return commitsWrites(state()) ? LEADING : { kind: 'unleased', ageMs: this.#age.ms };
+    return commitsWrites(role.state) ? LEADING : { kind: 'unleased', ageMs: this.#age.ms };
   }
 
   /** @param isAwaited tells whether a read is waiting, for which a primary gives up a silent holder. */
@@ -157,17 +160,18 @@ export class CurrentReads implements CurrentReadsApi {
     waitMs: number,
     { signal, isAwaited }: { readonly signal?: AbortSignal; readonly isAwaited: () => boolean },
   ): Promise<ReadIndex | undefined> {
-    const { clock, step, state, cutOffMs } = this.#host;
+    const { clock, step, role, upstream } = this.shared;
     const beganMs = clock.monotonicMs();
     let earlierQuestions = this.#questions.count;
     while (decideRead(level, this.#knowledge()) === 'ask') {
       const waitedMs = clock.monotonicMs() - beganMs;
       // The wait counts from the start of an outage, so that reads don't pile up on a replica that stays cut off.
+      const cutOffMs = upstream.status === undefined ? 0 : upstream.silentMs;
       const leftMs = Math.max(
-        waitMs - Math.max(waitedMs, cutOffMs()),
+        waitMs - Math.max(waitedMs, cutOffMs),
         Math.min(waitMs, CUT_OFF_WAIT_MS) - waitedMs,
       );
-      if (leftMs <= 0 || isEnding(state())) throw this.refusal();
+      if (leftMs <= 0 || isEnding(role.state)) throw this.refusal();
       const answer = this.#questions.latestAnswer;
       if (answer !== undefined && answer.question > earlierQuestions) {
         const { askedAt, index } = answer;
@@ -187,17 +191,17 @@ export class CurrentReads implements CurrentReadsApi {
 
   /** Without leases, only the primary is asked: an upstream of release 2.0 would answer with its own position. */
   #urlsToAsk(): readonly string[] {
-    const { step, upstreamUrl } = this.#host;
+    const { step, upstreamAddress } = this.shared;
     const primaryUrl = this.#routing.followedPrimaryUrl();
     if (primaryUrl === undefined) return [];
-    return step.mayBeStale ? [upstreamUrl()!, primaryUrl] : [primaryUrl];
+    return step.mayBeStale ? [upstreamAddress.url!, primaryUrl] : [primaryUrl];
   }
 
   async #renew(ageMsMax: number): Promise<void> {
     const isAwaited = (): boolean => this.#age.latest.sinceMs > URGENT_AFTER_MS;
     // The next renewal tries again. Reads and watches report a lasting failure.
     await this.#catchUp(ageMsMax, RENEWAL_WAIT_MS, { isAwaited }).catch(() => {});
-    const at = instantOf(this.#host.clock);
+    const at = instantOf(this.shared.clock);
     if (this.#passes(ALL_WRITES)) {
       this.#age.confirm({ at, position: this.#reads.visiblePosition(), isAnswered: false });
     }
@@ -210,7 +214,7 @@ export class CurrentReads implements CurrentReadsApi {
     waitMs: number,
     signal: AbortSignal,
   ): Promise<StepDoubt | undefined> {
-    const { clock, step } = this.#host;
+    const { clock, step } = this.shared;
     const endMs = clock.monotonicMs() + waitMs;
     const covers = (index: ReadIndex | undefined): boolean =>
       index !== undefined && lsn <= index.position.lsn;

@@ -9,10 +9,10 @@
  */
 import { DRIFT_MAX } from '../../cluster/read-leases/step-lease.ts';
 import { isEnding } from '../../cluster/role-machine.ts';
-import { type Clock, sleep } from '../../env/time/clock.ts';
+import { sleep } from '../../env/time/clock.ts';
 import { type Instant, msSince } from '../../env/time/instant.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { EngineSource } from '../engine-source.ts';
+import type { ServiceState } from '../service-state.ts';
 import type { LastConfirmation } from '../read-api.ts';
 
 interface Confirmation {
@@ -21,8 +21,9 @@ interface Confirmation {
   readonly isAnswered: boolean;
 }
 
-export interface DataAgeOptions extends Pick<EngineSource, 'state' | 'engine'> {
-  readonly clock: Clock;
+export interface DataAgeOptions extends Pick<ServiceState, 'clock'> {
+  readonly role: Pick<ServiceState['role'], 'state'>;
+  readonly generation: Pick<ServiceState['generation'], 'engine'>;
   /** Tries to get a new confirmation, unless the data is younger than `ageMsMax`. Never rejects. */
   readonly renew: (ageMsMax: number) => Promise<void>;
 }
@@ -46,7 +47,7 @@ export class DataAge {
   /** It is Infinity without a confirmation, and after the node has replaced its data with older data. */
   get ms(): number {
     const confirmed = this.#confirmed;
-    const engine = this.#options.engine();
+    const { engine } = this.#options.generation;
     if (confirmed === undefined || engine === undefined) return Infinity;
     const { at, position } = confirmed;
     if (position.lsn > engine.visibleLsn || !engine.history.contains(position)) return Infinity;
@@ -79,10 +80,10 @@ export class DataAge {
   }
 
   async #renewWhileWanted(): Promise<void> {
-    const { clock, state, renew } = this.#options;
+    const { clock, role, renew } = this.#options;
     this.#isRenewing = true;
     let periodEndMs = clock.monotonicMs() + DEMAND_PERIOD_MS;
-    while (this.#tightestMs < Infinity && !isEnding(state())) {
+    while (this.#tightestMs < Infinity && !isEnding(role.state)) {
       const dueAgeMs = this.#tightestMs / 2;
       await renew(dueAgeMs);
       await sleep(clock, Math.min(Math.max(dueAgeMs - this.ms, PAUSE_MS.min), PAUSE_MS.max));

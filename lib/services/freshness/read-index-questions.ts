@@ -4,21 +4,13 @@
  * A replica asks its upstream, which answers under its lease or passes the question on. So one question serves a whole
  * chain, and only its first node needs a route to the pair. After a failure, the replica turns to the next URL.
  */
-import * as v from 'valibot';
 import { Broadcast } from '../../base/async/broadcast.ts';
-import { validated } from '../../base/schema.ts';
 import { PeerCalls } from '../../cluster/peers/peer-calls.ts';
-import type { Transport } from '../../env/network/transport.ts';
+import type { Environment } from '../../env/environment.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { type Instant, instantOf } from '../../env/time/instant.ts';
-import { parsePosition } from '../../protocol/position.ts';
-import { FILLS_PATH } from '../fill-reads.ts';
+import { askReadIndex } from '../position-questions.ts';
 import type { ReadIndex } from '../read-api.ts';
-
-export interface QuestionsHost {
-  readonly clock: Clock;
-  readonly peerTransport: Transport;
-}
 
 export interface Answer {
   /** Counts the questions, from 1. */
@@ -31,9 +23,6 @@ export const ANSWER_TIMEOUT_MS = 2_000;
 /** While no answer comes, reads check at this interval whether this node is in step again. */
 export const POLL_INTERVAL_MS = 20;
 
-const QUESTION = { keys: [], mustBeCurrent: true };
-const ANSWER = v.object({ position: v.string(), isSure: v.optional(v.boolean(), false) });
-
 export class ReadIndexQuestions {
   readonly #clock: Clock;
   readonly #calls: PeerCalls;
@@ -45,9 +34,9 @@ export class ReadIndexQuestions {
   #isPolling = false;
   #answer: Answer | undefined;
 
-  constructor({ clock, peerTransport }: QuestionsHost) {
+  constructor({ clock, transport }: Environment) {
     this.#clock = clock;
-    this.#calls = new PeerCalls({ transport: peerTransport, clock });
+    this.#calls = new PeerCalls({ transport, clock });
   }
 
   /** The number of questions so far. A read needs the answer to one that was asked after it arrived. */
@@ -70,18 +59,14 @@ export class ReadIndexQuestions {
     this.#isAsking = true;
     const question = (this.#count += 1);
     const askedAt = instantOf(this.#clock);
-    const answer = await this.#calls.ask(url, FILLS_PATH, QUESTION, ANSWER_TIMEOUT_MS).then(
-      (document) => validated(ANSWER, document),
-      // Whatever the cause, the reads ask again at the next poll, until their wait is over.
-      () => undefined,
-    );
+    // Whatever the cause of a failure, the reads ask again at the next poll, until their wait is over.
+    const index = await askReadIndex(this.#calls, url, ANSWER_TIMEOUT_MS).catch(() => undefined);
     this.#isAsking = false;
-    const position = parsePosition(answer?.position ?? '');
-    if (position === undefined) {
+    if (index === undefined) {
       this.#failureCount += 1;
       return;
     }
-    this.#answer = { question, askedAt, index: { position, isSure: answer!.isSure } };
+    this.#answer = { question, askedAt, index };
     this.#changes.fire();
   }
 

@@ -69,24 +69,6 @@ export interface ImportAccount {
   readonly uncertainThroughLine?: number;
 }
 
-export interface NodeImports {
-  /**
-   * Starts an import. If an earlier import has the same id, the caller must first end it with `supersede`.
-   */
-  begin(options: ImportOptions): RunningImport;
-  /**
-   * Stops the running import with this id, so that a retry can reuse the id. Resolves when the old import's
-   * last commit has finished.
-   * @throws ShiplogError `stopping` if yet another retry with this id arrives during the wait.
-   */
-  supersede(id: string): Promise<void>;
-  account(id: string): ImportAccount | undefined;
-  /** Notes that the latest import with this id runs on another node. The caller must first call `supersede`. */
-  noteForwarded(id: string, primaryUrl: string): void;
-  /** Returns the URL of the node that has the account of this import, if this node has forwarded it. */
-  forwardedTo(id: string): string | undefined;
-}
-
 /**
  * Lets the node's extension check a value in one of its own formats, which a user may have edited. Returns undefined
  * for any other value. The promise has the value to store, or rejects with `bad-request` if the value is invalid.

@@ -10,13 +10,13 @@ import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { isPageKey } from '../../protocol/pages.ts';
 import type { Position } from '../../protocol/position.ts';
-import type { EngineSource } from '../engine-source.ts';
-import type { Reads } from '../read-api.ts';
+import type { ServiceState } from '../service-state.ts';
+import type { ReadService } from '../read-service.ts';
 import type { Footprint } from './import-api.ts';
 
 export interface FootprintSources {
-  readonly reads: Pick<Reads, 'visiblePosition'>;
-  readonly engine: EngineSource['engine'];
+  readonly reads: Pick<ReadService, 'visiblePosition'>;
+  readonly generation: Pick<ServiceState['generation'], 'engine'>;
 }
 
 export class ImportFootprint implements Footprint {
@@ -56,11 +56,11 @@ export class ImportFootprint implements Footprint {
   }
 
   #begin(firstKey: string): void {
-    const { reads, engine } = this.#sources;
+    const { reads, generation } = this.#sources;
     this.#firstKey = firstKey;
     this.prefix = commonPrefix(firstKey, firstKey);
     this.positionBefore = reads.visiblePosition();
-    this.#stopListening = engine()?.committer.onCommitted((batches) => {
+    this.#stopListening = generation.engine?.committer.onCommitted((batches) => {
       for (const batch of batches) this.#note(batch);
     });
   }

@@ -22,7 +22,8 @@ import { type Position, formatPosition, parsePosition } from '../../protocol/pos
 import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { PageHold } from '../../write/pages/page-keeper.ts';
-import { type BatchWrite, type Writes, executeBatch } from '../write-api.ts';
+import { type BatchWrite, executeBatch } from '../write-api.ts';
+import type { WriteService } from '../write-service.ts';
 import type { ImportOptions, RunningImport, StoredFormOf } from './import-api.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Value } from '../../protocol/value.ts';
@@ -76,7 +77,7 @@ const LACKS_PAGES =
   'pages are missing from the input, or were edited there: change a large collection with a Redis client';
 
 export interface ImportingNode extends FootprintSources {
-  readonly writes: Pick<Writes, 'execute' | 'untilBacklogApplied' | 'holdPages'>;
+  readonly writes: Pick<WriteService, 'execute' | 'untilBacklogApplied' | 'holdPages'>;
   readonly storedFormOf: StoredFormOf;
 }
 

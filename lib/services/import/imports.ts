@@ -7,9 +7,9 @@ import { LIMITS } from '../../base/limits.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { ImportRun, type ImportingNode } from './import-run.ts';
-import type { ImportAccount, ImportOptions, NodeImports, RunningImport } from './import-api.ts';
+import type { ImportAccount, ImportOptions, RunningImport } from './import-api.ts';
 
-export class Imports implements NodeImports {
+export class Imports {
   readonly #node: ImportingNode;
   readonly #clock: Clock;
   /** The imports that have an id, keyed by that id, oldest first. */
@@ -27,6 +27,9 @@ export class Imports implements NodeImports {
     this.#clock = clock;
   }
 
+  /**
+   * Starts an import. If an earlier import has the same id, the caller must first end it with `supersede`.
+   */
   begin(options: ImportOptions): RunningImport {
     const run = new ImportRun(this.#node, this.#clock, options);
     if (options.id !== undefined) this.#keep(options.id, new NamedImport(run));
@@ -37,19 +40,22 @@ export class Imports implements NodeImports {
     return this.#named.get(id)?.account();
   }
 
+  /** Notes that the latest import with this id runs on another node. The caller must first call `supersede`. */
   noteForwarded(id: string, primaryUrl: string): void {
     this.#forget(id);
     this.#forwarded.set(id, primaryUrl);
     if (this.#forwarded.size > LIMITS.importAccountsMax) this.#forget(this.#forwarded.keys().next().value!);
   }
 
+  /** Returns the URL of the node that has the account of this import, if this node has forwarded it. */
   forwardedTo(id: string): string | undefined {
     return this.#forwarded.get(id);
   }
 
   /**
    * Stops the running import with this id, so that a retry can reuse the id. If the old import kept running,
-   * it could overwrite keys that the retry has written.
+   * it could overwrite keys that the retry has written. Resolves when its last commit has finished.
+   * @throws ShiplogError `stopping` if yet another retry with this id arrives during the wait.
    */
   async supersede(id: string): Promise<void> {
     const reason = new ShiplogError('stopping', 'another import with this id has begun');

@@ -4,7 +4,7 @@ import { boundsOf } from '../../protocol/key-range.ts';
 import type { UsageDocument, UsageRequest, FolderUsage, KeySize } from '../../protocol/usage-document.ts';
 import { type RowRange, RowUsage } from '../../storage/table/read/row-usage.ts';
 import { type UsageSlice, NO_USAGE, addUsage, keepLargest } from '../../storage/table/read/usage-slice.ts';
-import type { EngineSource } from '../engine-source.ts';
+import type { ReadGate } from '../../cluster/read-gate.ts';
 
 /** A scan in row order holds all folders and collections in memory. It gives up beyond this many. */
 const HELD_ENTRIES_MAX = 20_000;
@@ -14,10 +14,10 @@ const HELD_ENTRIES_MAX = 20_000;
  * checkpoints can run in between. In return, the result is not a consistent snapshot.
  */
 export class UsageScans {
-  readonly #source: Pick<EngineSource, 'readableEngine'>;
+  readonly #source: Pick<ReadGate, 'readableEngine'>;
   #runningCount = 0;
 
-  constructor(source: Pick<EngineSource, 'readableEngine'>) {
+  constructor(source: Pick<ReadGate, 'readableEngine'>) {
     this.#source = source;
   }
 

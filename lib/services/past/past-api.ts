@@ -1,5 +1,5 @@
 /** Undo and the history of a key, as the HTTP layer sees them. */
-import type { HistoryDone, HistoryEntry } from '../../protocol/history-document.ts';
+import type { HistoryEntry } from '../../protocol/history-document.ts';
 import type { KeyRange } from '../../protocol/key-range.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import type { Position } from '../../protocol/position.ts';
@@ -8,25 +8,6 @@ import type { UnderQuota, WriteDurability } from '../write-api.ts';
 
 /** A request may give a moment as an age. The node then goes by the cluster's clock, not by the client's. */
 export type RequestedMoment = Moment | { readonly kind: 'age'; readonly ageMs: number };
-
-/**
- * Both calls, and the work that they start, throw a ShiplogError with one of these codes:
- * - `bad-request`, `position-lost`: a moment is not in this node's past, or a wrong clock makes it ambiguous.
- * - `not-archived`: neither the archive nor the node's log reaches back to a moment.
- * - `archive-failed`, `archive-damaged`, `archive-key-needed`: the archive can't be read.
- * - `overloaded`: too many such calls are running.
- * - `not-ready`: the node serves no reads, or has replaced its data meanwhile.
- */
-export interface NodePast {
-  /**
-   * Puts keys back to what they were at an earlier moment. This node has to be the primary. The call can also
-   * fail with the codes of `Writes.execute`. The keys that it has written until then stay written.
-   * @param onBegun is called when the request has passed all checks. Nothing is written before it resolves.
-   */
-  undo(request: UndoRequest, onBegun: (undo: RunningUndo) => Promise<void>): Promise<void>;
-  /** Passes the writes of a key to `listener`, newest first. */
-  history(request: HistoryRequest, listener: HistoryListener): Promise<Omit<HistoryDone, 'type'>>;
-}
 
 export interface UndoRequest extends UnderQuota {
   readonly range: KeyRange;

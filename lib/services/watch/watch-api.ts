@@ -2,18 +2,6 @@
 import type { Position } from '../../protocol/position.ts';
 import type { Watcher } from './watcher.ts';
 
-export interface NodeWatches {
-  /**
-   * Opens a watch. It yields each change of the selected keys once, in log order, until the signal aborts.
-   * @throws ShiplogError with one of these codes:
-   * - `position-compacted`: `request.start` is too old. `extra.oldest` is the earliest possible start.
-   * - `position-lost`: a failover discarded the position `request.start`. `extra.fork` is the last position
-   *   that survived.
-   * - any code of `Reads.waitFor` or `Reads.listKeys`.
-   */
-  open(request: WatchRequest, signal: AbortSignal): Promise<Watch>;
-}
-
 export interface WatchRequest {
   /** The key prefixes to watch. If both `prefixes` and `keys` are empty, the watch covers all keys. */
   readonly prefixes: readonly string[];

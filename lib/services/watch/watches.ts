@@ -1,6 +1,4 @@
 /** Opens watches. Decides where each watch starts, and which writes a watcher may see on this node. */
-import type { Broadcast } from '../../base/async/broadcast.ts';
-import type { Clock } from '../../env/time/clock.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -9,42 +7,40 @@ import { BatchReader } from './batch-reader.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { KeySelection } from './key-selection.ts';
 import { PIECE_BYTES, type ReadPage, Watcher } from './watcher.ts';
-import type { EngineSource } from '../engine-source.ts';
 import type { ReadService } from '../read-service.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { listedOf } from '../keys/key-listing.ts';
-import type { NodeWatches, Watch, WatchRequest } from './watch-api.ts';
+import type { Watch, WatchRequest } from './watch-api.ts';
+import { Component } from '../../cluster/component.ts';
+import type { ServiceState } from '../service-state.ts';
 
-export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine'> {
-  readonly clock: Clock;
-  /** These fire when the node's role, its storage engine or `minAppliedLsn` may have changed. */
-  readonly triggers: readonly Broadcast[];
-  /** See `LeasedReads` for this and the two LSNs below. */
-  readonly isInStep: () => boolean;
-  readonly minAppliedLsn: () => number;
-  readonly replicatedLsn: () => number;
-}
-
-export class Watches implements NodeWatches {
-  readonly #host: WatchHost;
+export class Watches extends Component<ServiceState> {
   readonly #reads: Pick<ReadService, 'untilApplied' | 'waitFor'>;
   /** The change feed of each storage engine. It is created only when the first watch opens. */
   readonly #feeds = new WeakMap<Engine, ChangeFeed>();
 
-  constructor(host: WatchHost, reads: Pick<ReadService, 'untilApplied' | 'waitFor'>) {
-    this.#host = host;
+  constructor(shared: ServiceState, reads: Pick<ReadService, 'untilApplied' | 'waitFor'>) {
+    super(shared);
     this.#reads = reads;
-    for (const trigger of host.triggers) {
+    for (const trigger of [shared.step.minAppliedChanges, shared.role.changes]) {
       trigger.listen(() => {
-        const engine = host.engine();
+        const engine = shared.generation.engine;
         if (engine !== undefined) this.#feeds.get(engine)?.wake();
       });
     }
   }
 
+  /**
+   * Opens a watch. It yields each change of the selected keys once, in log order, until the signal aborts.
+   * @throws ShiplogError with one of these codes:
+   * - `position-compacted`: `request.start` is too old. `extra.oldest` is the earliest possible start.
+   * - `position-lost`: a failover discarded the position `request.start`. `extra.fork` is the last position
+   *   that survived.
+   * - any code of `ReadService.waitFor` or `ReadService.listKeys`.
+   */
   async open(request: WatchRequest, signal: AbortSignal): Promise<Watch> {
     const { start, hasValues } = request;
-    const engine = this.#host.readableEngine();
+    const engine = this.shared.readGate.readableEngine();
     if (start === 'initial') await this.#reads.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);
     else if (start !== 'now') await this.#untilReached(start, engine, signal);
     signal.throwIfAborted();
@@ -52,7 +48,7 @@ export class Watches implements NodeWatches {
     const afterLsn = start === 'initial' ? engine.table.applied.lsn : start === 'now' ? shownLsn : start.lsn;
     const feed = this.#feeds.get(engine) ?? this.#openFeed(engine);
     feed.batches.refuseCompacted(afterLsn);
-    const { clock } = this.#host;
+    const { clock } = this.shared;
     const readPage = start === 'initial' ? pagesOf(engine, hasValues) : undefined;
     const watcher = new Watcher({
       feed,
@@ -91,7 +87,7 @@ export class Watches implements NodeWatches {
   #openFeed(engine: Engine): ChangeFeed {
     const feed = new ChangeFeed({
       batches: new BatchReader(engine.wal),
-      clock: this.#host.clock,
+      clock: this.shared.clock,
       shownLsn: () => this.#shownLsn(engine),
     });
     engine.committer.onCommitted((committed) => feed.noteCommitted(committed));
@@ -105,14 +101,14 @@ export class Watches implements NodeWatches {
    * rule even while it is cut off.
    */
   #shownLsn(engine: Engine): number {
-    const host = this.#host;
-    if (host.readableEngine() !== engine) {
+    const { readGate, step } = this.shared;
+    if (readGate.readableEngine() !== engine) {
       throw new ShiplogError(
         'not-ready',
         'this node has replaced its data: continue after the last position',
       );
     }
-    const lsnMax = host.isInStep() ? host.minAppliedLsn() : host.replicatedLsn();
+    const lsnMax = step.isInStep ? step.minAppliedLsn : step.replicatedLsn;
     return Math.max(engine.wal.start.lsn, Math.min(engine.visibleLsn, lsnMax));
   }
 }

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
-import type { WriteDurability, Writes } from '../../../lib/services/write-api.ts';
+import type { WriteDurability } from '../../../lib/services/write-api.ts';
+import type { WriteService } from '../../../lib/services/write-service.ts';
 import type { AckLevel } from '../../../lib/protocol/ack-level.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';
 
-type Call = (writes: Writes, durability: WriteDurability) => Promise<unknown>;
+type Call = (writes: WriteService, durability: WriteDurability) => Promise<unknown>;
 
 const PUT = { kind: 'put', key: 'text', value: 'text' } as const;
 const DELETE = { kind: 'delete', key: 'missing' } as const;

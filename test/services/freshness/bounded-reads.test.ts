@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type SinonSpy, restore, spy, stub } from 'sinon';
-import { FILLS_PATH } from '../../../lib/services/fill-reads.ts';
+import { FILLS_PATH } from '../../../lib/services/position-questions.ts';
 import type { CurrentReads } from '../../../lib/services/freshness/current-reads.ts';
 import { instantOf } from '../../../lib/env/time/instant.ts';
 import { DataAge } from '../../../lib/services/freshness/data-age.ts';
@@ -61,7 +61,7 @@ describe('a bounded read', () => {
       for (const other of [a, b]) cluster.network.partition(other.url, machine.url);
     }
 
-    const questionsTo = ({ node }: Machine): SinonSpy => spy(node.current as CurrentReads, 'readIndex');
+    const questionsTo = ({ node }: Machine): SinonSpy => spy(node.current, 'readIndex');
 
     for (const call of READ_CALLS) {
       it(`gives old data only within its bound (${call})`, async () => {
@@ -126,8 +126,8 @@ describe('a bounded read', () => {
       const { clock } = cluster;
       const age = new DataAge({
         clock,
-        state: () => 'following',
-        engine: () => engine as Engine,
+        role: { state: 'following' },
+        generation: { engine: engine as Engine },
         renew: () => Promise.resolve(),
       });
       age.confirm({ at: instantOf(clock), position, isAnswered: true });
@@ -212,7 +212,7 @@ describe('a bounded read', () => {
       stub(a.node.step, 'untilEverywhere').returns(
         new Promise((resolve) => cluster.clock.setTimer(10_000, () => resolve(undefined))),
       );
-      const answering = (a.node.current as CurrentReads).readIndex().catch((error: unknown) => error);
+      const answering = a.node.current.readIndex().catch((error: unknown) => error);
       expect(await cluster.clock.until(answering)).to.include({ code: 'not-in-step' });
       expect(pair.primaries).to.include('b');
     });

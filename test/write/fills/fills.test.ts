@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { bodyOf } from '../../../lib/env/network/transport.ts';
 import { type BatchWrite, type WriteDurability, executeBatch } from '../../../lib/services/write-api.ts';
-import { FILLS_PATH } from '../../../lib/services/fill-reads.ts';
+import { FILLS_PATH } from '../../../lib/services/position-questions.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import type { LiveNodeOptions } from '../../../lib/node/live-options.ts';
 import { pageIdOf } from '../../../lib/protocol/page-walk.ts';

@@ -15,13 +15,13 @@ const PREFIXES_MAX = 256;
 const CACHED_MS = 1_000;
 
 export class EventSettings {
-  readonly #host: Pick<ExtensionHost, 'clock' | 'engine'>;
+  readonly #host: Pick<ExtensionHost, 'clock' | 'generation'>;
   /** A node learns of other prefixes from their gateways' reports. The latest comes last. */
   readonly #known = new Set([DEFAULT_GATEWAY_PREFIX]);
   #notifying: Notifying = { prefixes: [], expiryPrefixes: [] };
   #cachedUntilMs = -Infinity;
 
-  constructor(host: Pick<ExtensionHost, 'clock' | 'engine'>) {
+  constructor(host: Pick<ExtensionHost, 'clock' | 'generation'>) {
     this.#host = host;
   }
 
@@ -44,7 +44,9 @@ export class EventSettings {
 
   #flagsOf(prefix: string): EventFlags {
     try {
-      return EventFlags.stored(this.#host.engine()?.table.storedRow(prefix + EVENT_FLAGS_SUFFIX)?.value);
+      return EventFlags.stored(
+        this.#host.generation.engine?.table.storedRow(prefix + EVENT_FLAGS_SUFFIX)?.value,
+      );
     } catch (error) {
       // Damage at this key must not fail the writes of others.
       if (isShiplogError(error)) return EventFlags.NONE;

@@ -668,7 +668,11 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'assumed-confirmation',
     story: 'a replaced primary says that a key is missing, because a replica once confirmed its log',
     edits: [
-      { file: 'services/write-admission.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' },
+      {
+        file: 'services/write-admission.ts',
+        from: 'acknowledgements.stillReached(',
+        to: 'acknowledgements.reached(',
+      },
     ],
     plan: { hasIdleFailover: true, operations: 20, faults: [], actions: [] },
     caughtAt: 2,

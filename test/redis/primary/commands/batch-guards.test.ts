@@ -5,7 +5,7 @@ import { BatchCommits } from '../../../../lib/redis/primary/commands/batch-commi
 import { noChange } from '../../../../lib/redis/primary/commands/batch-plan.ts';
 import { executeBatch } from '../../../../lib/services/write-api.ts';
 import type { RedisWrite } from '../../../../lib/redis/primary/commands/redis-write.ts';
-import { type AdmissionHost, WriteAdmission } from '../../../../lib/services/write-admission.ts';
+import { WriteAdmission } from '../../../../lib/services/write-admission.ts';
 import { ScriptCache } from '../../../../lib/redis/evaluator/lua/script-cache.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import type { Engine } from '../../../../lib/storage/engine.ts';
@@ -14,16 +14,17 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 import { MemoryCluster } from '../../../support/memory-cluster.ts';
 import { put } from '../../../services/past/undo-pair.ts';
 import { documentOf, executeRedis, newRequest } from './redis-request.ts';
+import type { ServiceState } from '../../../../lib/services/service-state.ts';
 
 describe('an evaluation batch of Redis commands', () => {
   it('commits nothing into other data than it has read', async () => {
     const current = { engine: {}, locks: { execute: () => expect.fail('the round was committed') } };
-    const host = { state: () => 'primary', target: () => current };
+    const shared = { role: { state: 'primary' }, generation: { current } };
     const commits = new BatchCommits({
       queueActivity: new QueueActivity(new FakeClock()),
       clock: new FakeClock(),
       metrics: { redisDeclined: () => expect.fail('nothing is declined') },
-      admission: new WriteAdmission(host as unknown as AdmissionHost, {} as never),
+      admission: new WriteAdmission(shared as unknown as ServiceState, {} as never),
     });
     const write = { document: documentOf([]), grant: Grant.ANONYMOUS, durability: {}, request: newRequest() };
     const call = new RedisCall(write as unknown as RedisWrite, []);
