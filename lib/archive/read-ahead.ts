@@ -25,7 +25,7 @@ export async function* readAhead<Listed extends ListedObject>(
       ) {
         const { name, sizeBytes } = objects[requestedCount]!;
         const request = getOrDamage(store, name, AbortSignal.any([signal, leaving.signal]));
-        // A failure is thrown when its object's turn comes. Until then it must not count as unhandled.
+        // A failure is thrown when its object is next. Until then it must not count as unhandled.
         request.catch(() => undefined);
         requests.push(request);
         requestedCount += 1;

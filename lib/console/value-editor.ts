@@ -68,11 +68,11 @@ export class ValueEditor {
     this.#listener = listener;
     this.#collection = new CollectionView(access, (key, success) => {
       listener.onWritten();
-      void this.#inTurn(() => this.#reloadAfterWrite(key, success));
+      void this.#serialized(() => this.#reloadAfterWrite(key, success));
     });
     this.#form.addEventListener('submit', (event) => {
       event.preventDefault();
-      void this.#inTurn(() => this.#save());
+      void this.#serialized(() => this.#save());
     });
     this.#form.addEventListener('input', ({ target }) => {
       if ([this.#key, this.#ttl, this.#text].some((field) => field === target)) {
@@ -82,18 +82,18 @@ export class ValueEditor {
     });
     addEventListener('beforeunload', (event) => this.#isChanged && event.preventDefault());
     byId('button', 'reload').addEventListener('click', () => void this.open(this.#entry!.key));
-    byId('button', 'delete').addEventListener('click', () => void this.#inTurn(() => this.#delete()));
-    byId('button', 'download').addEventListener('click', () => void this.#inTurn(() => this.#download()));
-    this.#undo.addEventListener('click', () => void this.#inTurn(() => this.#undoDelete()));
+    byId('button', 'delete').addEventListener('click', () => void this.#serialized(() => this.#delete()));
+    byId('button', 'download').addEventListener('click', () => void this.#serialized(() => this.#download()));
+    this.#undo.addEventListener('click', () => void this.#serialized(() => this.#undoDelete()));
   }
 
   open(key: string): Promise<void> {
-    return this.#inTurn(() => this.#load(key));
+    return this.#serialized(() => this.#load(key));
   }
 
   /** Loads the open key again after another view has written. Unsaved edits stay. */
   refresh(success?: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       if (this.key === undefined) return;
       const restoreFocus = rememberFocus();
       if (!this.#isChanged) await this.#load(this.key, { takesFocus: false });
@@ -107,7 +107,7 @@ export class ValueEditor {
   }
 
   create(prefix: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       if (!(await this.#mayLeave())) return;
       this.key = undefined;
       this.#show(prefix, undefined);
@@ -118,7 +118,7 @@ export class ValueEditor {
   /** Opens a key, or closes the editor if there is none. A form that shows this key keeps its edits. */
   goTo(key: string | undefined): Promise<void> {
     this.#goingCount += 1;
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       try {
         if (key === undefined) await this.#close();
         else if (key !== this.key || this.#form.hidden) await this.#load(key);
@@ -142,7 +142,7 @@ export class ValueEditor {
   }
 
   /** Runs actions one at a time, so that a late response cannot put one key's text under another key. */
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #serialized(work: () => Promise<void>): Promise<void> {
     return (this.#work = this.#work
       .then(work)
       .catch((error: unknown) => this.#report(error))

@@ -2,7 +2,6 @@
  * Assembles a node, starts it and stops it.
  *
  *   assemble-cluster   creates the components for the node's role, replication, storage and failover
- *   data-host          connects those components to the services that clients use
  *   peer-service       serves the requests of other nodes
  *   admin-service      executes an operator's commands
  *   startup/           opens the data directory and determines the first role

@@ -90,7 +90,7 @@ export class RunBuffer {
   }
 }
 
-/** Knows the next key of a run without reading its chunk, so a large value is in memory only at its turn. */
+/** Knows the next key of a run without reading its chunk, so a large value is in memory only when it is next. */
 export class RunReader {
   /** Undefined at the end of the run. */
   key: string | undefined;

@@ -50,12 +50,12 @@ const BATCHES_IN_FLIGHT = 2;
  * A range delete pauses after listing this many pages of keys, so that SQLite can apply the deletes. The
  * number is chosen so that those deletes fill one large SQLite transaction.
  */
-const PAGES_PER_TURN = 32;
+const PAGES_PER_PAUSE = 32;
 /**
  * The deletion pauses at most this long to let SQLite catch up. The limit is needed because SQLite may be
  * stuck, for example on a full disk.
  */
-const STORE_TURN_MS_MAX = 1_000;
+const PAUSE_MS_MAX = 1_000;
 
 export async function* deleteKeys(
   dependencies: RemovalDependencies,
@@ -88,17 +88,17 @@ async function* batchesOf(
 ): AsyncGenerator<FoundBatch, void> {
   const pages = pagesOf(dependencies, range);
   let page = await pages.next();
-  let lastPageOfTurn = PAGES_PER_TURN;
+  let pauseAfterPage = PAGES_PER_PAUSE;
   for (let pageCount = 1; page.done !== true; pageCount += 1) {
     const { entries, lsn, isLast } = page.value;
-    const next = isLast || pageCount === lastPageOfTurn ? undefined : pages.next();
+    const next = isLast || pageCount === pauseAfterPage ? undefined : pages.next();
     // Prevent an unhandled rejection. If deleting the current page fails, `next` is never awaited.
     next?.catch(() => {});
     for (let at = 0; at < entries.length; at += BATCH_KEYS) {
       yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
     }
     if (isLast) return;
-    if (next === undefined) lastPageOfTurn += await pauseForStore(dependencies);
+    if (next === undefined) pauseAfterPage += await pauseForStore(dependencies);
     page = await (next ?? pages.next());
   }
 }
@@ -152,7 +152,7 @@ async function* pagesOf(
  */
 async function pauseForStore({ table, clock }: RemovalDependencies): Promise<number> {
   const { lsn } = table.visible;
-  const deadline = deadlineAfter(clock, STORE_TURN_MS_MAX, () => new Error('the store takes too long'));
+  const deadline = deadlineAfter(clock, PAUSE_MS_MAX, () => new Error('the store takes too long'));
   try {
     await table.appliedOrFull(lsn, deadline.signal);
   } catch {
@@ -161,7 +161,7 @@ async function pauseForStore({ table, clock }: RemovalDependencies): Promise<num
     await table.appliedThrough(lsn, deadline.signal).catch(() => {});
   }
   deadline.cancel();
-  return PAGES_PER_TURN;
+  return PAGES_PER_PAUSE;
 }
 
 function sumOf(before: KeyRemoval, { deleted, position }: KeyRemoval): KeyRemoval {

@@ -22,7 +22,7 @@ export class BatchReader {
   /** The newest batches. They are consecutive, and end with the last one that reads can see. */
   readonly #recent: Batch[] = [];
   #recentBytes = 0;
-  #lastTurn: Promise<unknown> = Promise.resolve();
+  #lastRead: Promise<unknown> = Promise.resolve();
 
   constructor(wal: Wal) {
     this.#wal = wal;
@@ -53,7 +53,7 @@ export class BatchReader {
   read(afterLsn: number, visit: BatchVisitor): Promise<void> | undefined {
     const recent = this.#recent;
     if (recent.length === 0 || afterLsn + 1 < recent[0]!.firstLsn) {
-      return this.inTurn(() => this.#readFiles(afterLsn, visit));
+      return this.serialized(() => this.#readFiles(afterLsn, visit));
     }
     let index = recent.findLastIndex(({ firstLsn }) => firstLsn <= afterLsn + 1);
     while (index < recent.length && visit(recent[index]!)) index += 1;
@@ -64,9 +64,9 @@ export class BatchReader {
    * Runs disk reads one at a time. Thousands of watchers may reconnect at once, and each read takes a
    * megabyte of memory.
    */
-  inTurn<Result>(read: () => Promise<Result>): Promise<Result> {
-    const reading = this.#lastTurn.then(read);
-    this.#lastTurn = reading.then(
+  serialized<Result>(read: () => Promise<Result>): Promise<Result> {
+    const reading = this.#lastRead.then(read);
+    this.#lastRead = reading.then(
       () => {},
       () => {},
     );

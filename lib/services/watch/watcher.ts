@@ -105,7 +105,7 @@ export class Watcher implements FeedMember {
       if (this.#failure !== undefined) throw this.#failure;
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
-        await feed.batches.inTurn(() => this.#list(events));
+        await feed.batches.serialized(() => this.#list(events));
         // SQLite may hold writes that watchers may not see yet, so the rows wait until the feed has reached
         // the listing's LSN.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {

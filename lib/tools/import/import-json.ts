@@ -16,7 +16,7 @@ export type JsonContainer = 'members' | 'documents' | 'one-array';
 
 /**
  * Yields the pieces that each chunk of text completes.
- * A piece that is too large throws `value-too-large` in its turn, so that the reader can give its number.
+ * A piece that is too large throws `value-too-large` at its place, so that the reader can give its number.
  * @throws ShiplogError `bad-json` if the JSON is truncated or has stray text.
  */
 export async function* jsonPieces(

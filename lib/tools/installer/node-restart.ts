@@ -17,7 +17,7 @@ import { obstacleToRestart, planHandover, successorsOf } from './restart-readine
 import { tokenClient } from './token-client.ts';
 
 const POLL_INTERVAL_MS = 250;
-/** Waiting for the turns of other machines extends a wait by at most this much. */
+/** Waiting for other machines' restarts extends a wait by at most this much. */
 const QUEUE_MS_MAX = 3_600_000;
 /** A successor refuses to take over if the primary answers it late, as it may on a busy machine. */
 const HANDOVER_ATTEMPTS = 3;
@@ -62,16 +62,16 @@ export class NodeRestart {
   }
 
   /**
-   * Resolves when the node may stop: it has its turn, the cluster is ready, and a primary has handed over.
+   * Resolves when the node may stop: it holds the restart lock, the cluster is ready, and a primary has handed over.
    * @throws ShiplogError `timeout` or `no-primary`.
    */
   async prepare(waitS: number): Promise<void> {
     try {
       await this.#handOver(waitS);
       // This renews the lock for the restart.
-      await this.#untilTurn(waitS);
+      await this.#untilLocked(waitS);
     } catch (error) {
-      await this.#endTurn();
+      await this.#unlock();
       throw error;
     }
   }
@@ -82,12 +82,12 @@ export class NodeRestart {
    */
   async finish(waitS: number): Promise<void> {
     await this.#untilReady(waitS);
-    await this.#endTurn();
+    await this.#unlock();
   }
 
   async #handOver(waitS: number): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      await this.#untilTurn(waitS);
+      await this.#untilLocked(waitS);
       // The roles may have changed just before the lock was free.
       const refusal = await this.#askSuccessor(await this.#untilReady(waitS));
       if (refusal === undefined) return;
@@ -107,7 +107,7 @@ export class NodeRestart {
     return undefined;
   }
 
-  #untilTurn(waitS: number): Promise<FoundPrimary> {
+  #untilLocked(waitS: number): Promise<FoundPrimary> {
     return this.#poll(waitS, async (cluster) => {
       const lock = lockOf(cluster);
       const holder = await lock?.otherHolder();
@@ -122,7 +122,7 @@ export class NodeRestart {
     return this.#poll(waitS, async (cluster) => obstacleIn(cluster));
   }
 
-  async #endTurn(): Promise<void> {
+  async #unlock(): Promise<void> {
     try {
       await lockOf(await this.#survey())?.release();
     } catch (error) {

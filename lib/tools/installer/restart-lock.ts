@@ -1,5 +1,5 @@
 /**
- * Lets the machines of a cluster take turns at restarting their nodes. The lock is an ordinary key. It
+ * Lets the machines of a cluster restart their nodes one at a time. The lock is an ordinary key. It
  * expires, in case its machine dies. From then on, the other machines still wait as long as a node is missing.
  */
 import { ShiplogError } from '../../base/errors.ts';

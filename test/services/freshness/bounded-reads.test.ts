@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { type SinonSpy, restore, spy, stub } from 'sinon';
 import { FILLS_PATH } from '../../../lib/services/position-questions.ts';
-import type { CurrentReads } from '../../../lib/services/freshness/current-reads.ts';
 import { instantOf } from '../../../lib/env/time/instant.ts';
 import { DataAge } from '../../../lib/services/freshness/data-age.ts';
 import type { Engine } from '../../../lib/storage/engine.ts';
