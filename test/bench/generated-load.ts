@@ -1,4 +1,4 @@
-/** A load by wrk or by Shiplog's own generator, in a process of its own. */
+/** A load by wrk, by Shiplog's own generator or by its JavaScript client, in a process of its own. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HttpProtocol } from '../../lib/tools/load-generator/http-protocol.ts';
@@ -21,11 +21,14 @@ export interface GeneratedLoad {
   /** The TTL that each write gives its key. */
   readonly ttlS?: number | undefined;
   readonly plan: LoadPlan;
+  /** Writes with the JavaScript client, at the nodes' default ack level. */
+  readonly usesClient?: boolean;
   /** Each write is answered once so many replicas have it on their disks. */
   readonly replicas?: number;
 }
 
 export interface GeneratedFigures {
+  /** All requests that the servers have answered, also those of a warm-up. */
   readonly answered: number;
   readonly rate: number;
   readonly p50Ms: number;
@@ -37,7 +40,8 @@ export interface GeneratedFigures {
 /** @throws Error if any request failed or found nothing: figures with those in them mean nothing. */
 export function generateLoad(load: GeneratedLoad): Promise<GeneratedFigures> {
   if (load.what === 'get' && ['http', 'etcd', 'webdis'].includes(load.protocol)) return readWithWrk(load);
-  const command = [process.execPath, join(import.meta.dirname, 'load-process.ts'), JSON.stringify(load)];
+  const program = load.usesClient === true ? 'client-process.ts' : 'load-process.ts';
+  const command = [process.execPath, join(import.meta.dirname, program), JSON.stringify(load)];
   return new BenchProcess(command, GENERATOR_CORE).result();
 }
 

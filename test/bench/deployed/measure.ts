@@ -11,12 +11,16 @@ import { startStores } from './stores.ts';
 
 export const VALUE_BYTES = 300;
 export const KEYS_MAX = 20_000;
+/** The requests that wait behind wrk's TLS handshakes must stay well below a hundredth of its run. */
+export const TLS_READ_FACTOR = 4;
 
 export interface Load {
   readonly name: string;
   readonly what: 'get' | 'set' | 'mostly-get';
   readonly connections: number;
   readonly requestsPerS?: number;
+  /** Shiplog gets this load from its JavaScript client, and no other store gets it. */
+  readonly usesClient?: boolean;
 }
 
 const READER: Load = { name: '1 reader', what: 'get', connections: 1 };
@@ -28,10 +32,16 @@ export const WRITER_LOADS: readonly Load[] = [
   { name: '8 writers', what: 'set', connections: 8 },
   WRITERS,
 ];
+const CLIENT_LOADS: readonly Load[] = [WRITER, WRITERS].map((load) => ({
+  ...load,
+  name: `${load.name}, JavaScript client`,
+  usesClient: true,
+}));
 const LOADS: readonly Load[] = [
   READER,
   READERS,
   ...WRITER_LOADS,
+  ...CLIENT_LOADS,
   { name: '16 clients, a tenth writes', what: 'mostly-get', connections: 16 },
   { name: '100 writes/s', what: 'set', connections: 1, requestsPerS: 100 },
 ];
@@ -54,7 +64,15 @@ export interface DeployedResult {
 }
 
 export async function measureDeployed(rig: Rig): Promise<DeployedResult> {
-  const pairs = await startStores(rig, ['shiplog', 'gateway', 'etcd', 'webdis', 'peer', 'postgres']);
+  const pairs = await startStores(rig, [
+    'shiplog',
+    'gateway',
+    'etcd',
+    'webdis',
+    'peer',
+    'kvrocks',
+    'postgres',
+  ]);
   const atRest = await measureIdle(pairs, 5 * rig.options.seconds);
   const { keys, samples } = await measureLoads(rig, pairs, LOADS);
   await rig.stopAll();
@@ -73,11 +91,13 @@ export async function measureLoads(
   const keys = Math.min(rig.options.keys, KEYS_MAX);
   for (const pair of pairs) await fill(pair, keys);
   const rounds = await rig.rounds(async (count, onStep) => {
-    const seconds = count === 0 ? rig.options.seconds / 2 : rig.options.seconds;
     const samples: Sample[] = [];
     for (const load of loads) {
       onStep(load.name);
       for (const pair of count % 2 === 0 ? pairs.toReversed() : pairs) {
+        if (load.usesClient === true && pair.target.protocol !== 'http') continue;
+        const isTlsRead = load === READERS && pair.target.url.startsWith('https:');
+        const seconds = rig.options.seconds * (isTlsRead ? TLS_READ_FACTOR : 1);
         samples.push(await takeSample(pair, load, { keys, seconds }));
       }
     }
@@ -102,6 +122,7 @@ export async function takeSample(
   const figures = await generateLoad({
     ...pair.target,
     what: load.what,
+    usesClient: load.usesClient === true,
     keys,
     valueBytes: VALUE_BYTES,
     plan,

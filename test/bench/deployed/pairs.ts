@@ -1,9 +1,10 @@
 /**
- * Starts pairs of servers that sync every write on both machines before they answer it. A `launcher` is a
+ * Starts pairs of servers that sync every write before they answer it, on both machines if they can. A `launcher` is a
  * prefix for each server's command.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { KEY_PREFIX } from '../../../lib/tools/load-generator/protocol.ts';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
@@ -11,7 +12,7 @@ import { freePort } from '../../support/free-port.ts';
 import { type IssuedCertificate, TestCa } from '../../support/test-ca.ts';
 import type { BenchProcess } from '../bench-process.ts';
 import { type GeneratedLoad, generateLoad, tokenIn } from '../generated-load.ts';
-import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
+import { PEER, PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { type Rig, until } from '../rows/rig.ts';
 import { NODE_NAMES, type Scheme, initPair, nodeUrl, serveCommand } from './pair-folder.ts';
 import { expiryOf } from './postgres-protocol.ts';
@@ -145,16 +146,42 @@ export async function startPeerPair(
     label: storeLabel('peer'),
     pids: [primary.pid, replica.pid],
     target: { ...target, replicas: 1 },
-    async fill(keys, valueBytes, ttlS) {
-      await generateLoad({
-        ...target,
-        what: 'fill',
-        keys,
-        valueBytes,
-        ttlS,
-        plan: { connections: 8, pipeline: 64 },
-      });
-    },
+    fill: pipelinedFill(target),
+  };
+}
+
+/** Kvrocks replicates asynchronously, so only the primary's sync delays a write. */
+export async function startKvrocksPair(rig: Rig): Promise<Pair> {
+  const start = async (...flags: string[]): Promise<{ pid: number; port: number }> => {
+    const port = await freePort();
+    const directory = mkdtempSync(join(rig.directory, 'kvrocks-'));
+    const place = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory, '--log-dir', directory];
+    const settings = ['--workers', String(availableParallelism()), '--rocksdb.write_options.sync', 'yes'];
+    return { pid: rig.start(['kvrocks', ...place, ...settings, ...flags], undefined).pid, port };
+  };
+  const info = (port: number): string[] => [
+    PEER.program.replace('server', 'cli'),
+    '-p',
+    String(port),
+    'info',
+  ];
+  const primary = await start();
+  const version = /kvrocks_version:(\S+)/.exec(await untilPrints(info(primary.port), /role:master/))![1]!;
+  const replica = await start('--slaveof', `127.0.0.1 ${primary.port}`);
+  await untilPrints(info(replica.port), /master_link_status:up/);
+  const target = { url: `http://127.0.0.1:${primary.port}`, protocol: 'resp' } as const;
+  return {
+    label: `Kvrocks ${version}`,
+    pids: [primary.pid, replica.pid],
+    target,
+    fill: pipelinedFill(target),
+  };
+}
+
+function pipelinedFill(target: Pair['target']): NonNullable<Pair['fill']> {
+  const plan = { connections: 8, pipeline: 64 };
+  return async (keys, valueBytes, ttlS) => {
+    await generateLoad({ ...target, what: 'fill', keys, valueBytes, ttlS, plan });
   };
 }
 

@@ -3,10 +3,18 @@ import { ms, table, whole, withRange } from '../markdown.ts';
 import { storeLabel } from '../peer.ts';
 import { median } from '../statistics.ts';
 import { type Chart, renderCharts } from '../svg-chart.ts';
-import { type DeployedResult, type Load, type Sample, VALUE_BYTES, WRITER_LOADS } from './measure.ts';
+import {
+  type DeployedResult,
+  type Load,
+  type Sample,
+  TLS_READ_FACTOR,
+  VALUE_BYTES,
+  WRITER_LOADS,
+} from './measure.ts';
 import { SYNC_DELAY_MS } from './slow-sync.ts';
 
 export const CHART_FILE = 'two-disks.svg';
+export const KVROCKS_NOTE = "Kvrocks' writes wait for one disk, because it replicates them after its reply.";
 
 export function renderDeployed({
   keys,
@@ -25,6 +33,8 @@ export function renderDeployed({
     '',
     `[The stores](benchmark-method.md#the-stores) run without TLS. Each holds ${whole(keys)} keys, all with the same value of ${VALUE_BYTES} bytes.`,
     'In the rows "a tenth writes", 10 % of the requests are writes, and the others are reads.',
+    'In the rows "JavaScript client", one process calls `set` of [the client](../use/client.md), which sends an idempotency key with each write.',
+    KVROCKS_NOTE,
     '',
     ...samplesTable(samples, storeLabel('peer')),
     '',
@@ -33,6 +43,7 @@ export function renderDeployed({
     '### With TLS',
     '',
     'Both clients and replication use TLS, as after `shiplog init`. Webdis serves no HTTPS, and the load generator has no TLS for PostgreSQL.',
+    `The rounds of 64 readers last ${TLS_READ_FACTOR} times as long as the others, so that the handshakes don't decide them.`,
     '',
     ...samplesTable(tlsSamples, storeLabel('peer')),
     ...(slowSamples.length > 0 ? renderSlowSyncs(slowSamples) : []),
@@ -58,7 +69,7 @@ export function samplesTable(samples: readonly Sample[], baseLabel: string): rea
   const rows = [...groups].map(([name, group]) => {
     const { load, label } = group[0]!;
     const baseRates = ratesOf(samples, load, baseLabel);
-    const hasRatio = label !== baseLabel && load.requestsPerS === undefined;
+    const hasRatio = label !== baseLabel && load.requestsPerS === undefined && baseRates.length > 0;
     return [
       name,
       whole(median(group.map(({ rate }) => rate))),
@@ -82,7 +93,9 @@ export function deployedChart({ samples, slowSamples }: DeployedResult): string 
 
 function writersChart(disk: string, samples: readonly Sample[]): Chart {
   // Both charts show the stores that run on both disks.
-  const labels = new Set(samples.map(({ label }) => label).filter((label) => !/^(gateway|etcd)/.test(label)));
+  const labels = new Set(
+    samples.map(({ label }) => label).filter((label) => !/^(gateway|etcd|Kvrocks)/.test(label)),
+  );
   return {
     title: `Writes without TLS: ${disk}`,
     note: `Values of ${VALUE_BYTES} bytes. The servers and the load generator share one machine.`,

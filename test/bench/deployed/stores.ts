@@ -3,11 +3,18 @@ import { isOnPath } from '../bench-process.ts';
 import type { Rig } from '../rows/rig.ts';
 import { startEtcd, startWebdis } from './http-stores.ts';
 import type { Scheme } from './pair-folder.ts';
-import { type Pair, startGateway, startPeerPair, startPostgresPair, startShiplogPair } from './pairs.ts';
+import {
+  type Pair,
+  startGateway,
+  startKvrocksPair,
+  startPeerPair,
+  startPostgresPair,
+  startShiplogPair,
+} from './pairs.ts';
 
-type StoreKind = 'shiplog' | 'gateway' | 'etcd' | 'webdis' | 'peer' | 'postgres';
+type StoreKind = 'shiplog' | 'gateway' | 'etcd' | 'webdis' | 'peer' | 'kvrocks' | 'postgres';
 
-const OPTIONAL_PROGRAMS: ReadonlySet<StoreKind> = new Set(['etcd', 'webdis', 'postgres']);
+const OPTIONAL_PROGRAMS: ReadonlySet<StoreKind> = new Set(['etcd', 'webdis', 'kvrocks', 'postgres']);
 
 /** Leaves out a store that is not installed. */
 export async function startStores(
@@ -22,6 +29,7 @@ export async function startStores(
     etcd: () => startEtcd(rig, scheme),
     webdis: async () => startWebdis(rig, await startPeerPair(rig, launcher), launcher),
     peer: () => startPeerPair(rig, launcher, scheme),
+    kvrocks: () => startKvrocksPair(rig),
     postgres: () => startPostgresPair(rig, launcher),
   };
   const stores: Pair[] = [];

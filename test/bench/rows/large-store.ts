@@ -2,7 +2,7 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { READERS, type Sample, VALUE_BYTES, WRITERS, fill, takeSample } from '../deployed/measure.ts';
 import { type Pair, fetchText } from '../deployed/pairs.ts';
-import { samplesTable } from '../deployed/render.ts';
+import { KVROCKS_NOTE, samplesTable } from '../deployed/render.ts';
 import { startStores } from '../deployed/stores.ts';
 import { deviceBytesWritten } from '../machine.ts';
 import { ms, table, whole } from '../markdown.ts';
@@ -31,7 +31,7 @@ async function run(rig: Rig): Promise<RowReport> {
   const { seconds, durationS } = rig.options;
   const keys = STORE_FACTOR * rig.options.keys;
   const figures: StoreFigures[] = [];
-  for (const name of ['shiplog', 'etcd', 'webdis', 'peer', 'postgres'] as const) {
+  for (const name of ['shiplog', 'etcd', 'webdis', 'peer', 'kvrocks', 'postgres'] as const) {
     const [store] = await startStores(rig, [name]);
     if (store === undefined) continue;
     figures.push(await measureStore(rig, store, keys));
@@ -44,6 +44,7 @@ async function run(rig: Rig): Promise<RowReport> {
       `[The stores](benchmark-method.md#the-stores) run one at a time, without TLS. Each is filled in random key order with ${whole(keys)} values of ${VALUE_BYTES} bytes, which fit in the page cache.`,
       "Each write gives its key a TTL of a day. In PostgreSQL that is a column with an index. etcd's keys have none, because each would need a lease.",
       `Clients then read random keys for ${2 * seconds} s, and overwrite random keys for ${durationS} s.`,
+      KVROCKS_NOTE,
       '',
       ...samplesTable(samples, storeLabel('peer')),
       '',

@@ -18,7 +18,7 @@ async function run(rig: Rig): Promise<RowReport> {
   const limiterRates = await rig.rounds(() => limiterRate(gateway, rig.options.seconds));
   return {
     lines: [
-      'For GET and SET, see the rows "gateway" [beside those over HTTP](benchmarks.md#a-pair-as-it-is-deployed). Both use the same keys, so some of them are in the near cache.',
+      'For GET and SET, see the rows "gateway" and "Kvrocks" [beside those over HTTP](benchmarks.md#a-pair-as-it-is-deployed). The gateway\'s GETs and SETs use the same keys, so some of them are in the near cache.',
       'A SET of a cached key has to wait until the gateway has dropped the key from that cache.',
       '',
       `A rate limiter's Lua script reaches ${whole(median(limiterRates))} calls/s on a single key of a pair with TLS. ${PEER.name}'s own benchmark tool sends these calls over 64 connections.`,

@@ -31,8 +31,10 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
     ),
     /1 reader: gateway \| [1-9]/,
     /1 writer: PostgreSQL/,
+    /1 writer: Kvrocks [\d.]+ \| [1-9]/,
+    /64 writers, JavaScript client: Shiplog \| [1-9]/,
   ],
-  'large-store': ['Shiplog', 'etcd', 'Webdis', PEER.name, 'PostgreSQL'].map(
+  'large-store': ['Shiplog', 'etcd', 'Webdis', PEER.name, 'Kvrocks', 'PostgreSQL'].map(
     (store) =>
       new RegExp(
         `500 values.*64 readers: ${store}.*64 writers: ${store}.*per write.*${store}.*listing took \\d`,
@@ -97,7 +99,7 @@ describe('npm run bench', () => {
   for (const [name, patterns] of Object.entries(EXPECTED)) {
     it(`measures the row ${name}`, async function () {
       requires(this, 'redis-server', 'postgres', 'openssl', 'gcc', 'sidekiq', 'php', 'celery');
-      requires(this, 'etcd', 'webdis', 'wrk', 'curl');
+      requires(this, 'etcd', 'webdis', 'kvrocks', 'wrk', 'curl');
       expectReport(await runRow(rowsNamed(name)[0]!, options), patterns);
     });
   }
