@@ -90,6 +90,14 @@ describe('Kubernetes', function () {
     await type('kubectl delete pod shop --now');
   });
 
+  it("adds a read replica, which keeps its role and every write when the primary's pod is deleted", async () => {
+    const [upgrade] = commandsWith('shiplog upgrade finish');
+    await type(`${upgrade} --set readReplicas=1`);
+    await release.underWrites(async (primary) => void (await type(`kubectl delete pod ${primary.name}`)));
+    await release.expectAllWritesOnReadReplica();
+    await type(`${upgrade} --set readReplicas=0`, 'kubectl delete pvc data-shiplog-read-0');
+  });
+
   it("goes on while the primary's machine is drained, and allows no second drain", () =>
     release.underWrites(async (primary, writer) => {
       const machine = await cluster.machineOf(primary.name);
@@ -164,7 +172,8 @@ describe('Kubernetes', function () {
   async function createSecrets(): Promise<string> {
     const ca = new TestCa(lab.home);
     const { dnsNames } = load(blockWith('dnsNames')) as { dnsNames: string[] };
-    const { certFile } = ca.issue('tls', { altNames: dnsNames.map((name) => `DNS:${name}`).join() });
+    const names = dnsNames.flatMap((name) => [name, name.replace('shiplog', 'shiplog-read')]);
+    const { certFile } = ca.issue('tls', { altNames: names.map((name) => `DNS:${name}`).join() });
     const accessKey = readFileSync(join(lab.home, 'aws-credentials'), 'utf8').match(/(?<== ).+/g)!;
     await type(
       `cp '${certFile}' tls.crt && cp '${ca.certFile}' ca.crt`,

@@ -4,7 +4,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { PROJECT } from '../package/user-machine.ts';
 import { Lab } from './rig/lab.ts';
-import { installPair, type Machine, PRINT_JOURNAL } from './rig/machine.ts';
+import {
+  installPair,
+  installReadReplica,
+  type Machine,
+  PRINT_JOURNAL,
+  READ_REPLICA_URL,
+} from './rig/machine.ts';
 import type { Pair } from './rig/pair.ts';
 import { waitUntil } from './rig/wait-until.ts';
 import { whileCounting } from './rig/while-counting.ts';
@@ -202,5 +208,15 @@ describe('a pair under systemd', () => {
         await host.guest.run('chmod 600 /etc/shiplog/tokens');
         await host.systemctl('reload');
       }));
+  });
+
+  it('adds a read replica, which follows through a restart of the primary and its own power cut', async () => {
+    const { guest } = await installReadReplica(lab);
+    await pair.underWrites(async ({ primary }) => {
+      await primary.systemctl('restart');
+      await guest.pullPlug();
+      await guest.powerOn();
+    });
+    await pair.expectReadReplica(READ_REPLICA_URL);
   });
 });

@@ -5,7 +5,13 @@ import manifest from '../../../package.json' with { type: 'json' };
 import { BUNDLE_NAME, unpackBundle } from '../../support/release-bundle.ts';
 import { previousRelease } from './images/images.ts';
 import { Lab } from './rig/lab.ts';
-import { installPair, type Machine, PRINT_JOURNAL } from './rig/machine.ts';
+import {
+  installPair,
+  installReadReplica,
+  type Machine,
+  PRINT_JOURNAL,
+  READ_REPLICA_URL,
+} from './rig/machine.ts';
 import type { Pair } from './rig/pair.ts';
 import { whileCounting } from './rig/while-counting.ts';
 
@@ -41,6 +47,11 @@ describe('an upgrade', () => {
     }
   });
 
+  it('gives the upgraded pair a read replica', async () => {
+    await installReadReplica(lab);
+    await pair.expectReadReplica(READ_REPLICA_URL);
+  });
+
   it('goes back if the new node does not start, although the gateway already runs that version', async () => {
     await lab.type(`bin/shiplog init upgrade ${await makeBrokenBundle()}`);
     await gatewayHost.installGateway();
@@ -49,6 +60,7 @@ describe('an upgrade', () => {
       expect(failure).to.include(`went back to Shiplog ${manifest.version}, which runs again`);
     });
     expect(await pair.statusOf(gatewayHost)).to.include({ version: manifest.version });
+    await pair.expectReadReplica(READ_REPLICA_URL);
   });
 
   /** Returns the file of a newer version, in which every command works but `serve`. */

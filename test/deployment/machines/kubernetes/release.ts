@@ -85,15 +85,25 @@ export class Release {
   }
 
   async expectAllWrites(): Promise<void> {
+    for (const pod of PODS) await this.#expectAllWritesAt(this.#urlOfPod(pod), 'step');
+  }
+
+  async expectAllWritesOnReadReplica(): Promise<void> {
+    const url = this.#urlOf('shiplog-read');
+    await this.#expectAllWritesAt(url, 'current');
+    const { readReplica, members } = await new ShiplogClient({ ...this.#access, url }).status();
+    expect(readReplica).to.be.true;
+    expect(members.map(({ name }) => name)).to.have.members(PODS);
+  }
+
+  async #expectAllWritesAt(url: string, read: 'step' | 'current'): Promise<void> {
     const expected = [...this.#acknowledged];
     expect(expected).not.to.be.empty;
-    for (const pod of PODS) {
-      const node = connect(this.#urlOfPod(pod), { ...this.#credentials, timeout: TIMEOUT, fresh: true });
-      const stored = new Map<string, string>();
-      for await (const { key, value } of node.list({ prefix: 'written/' })) stored.set(key, value);
-      const lost = expected.filter((key) => stored.get(key) !== key);
-      expect(lost, `the writes that ${pod} lacks`).to.be.empty;
-    }
+    const node = connect(url, { ...this.#credentials, timeout: TIMEOUT, read });
+    const stored = new Map<string, string>();
+    for await (const { key, value } of node.list({ prefix: 'written/' })) stored.set(key, value);
+    const lost = expected.filter((key) => stored.get(key) !== key);
+    expect(lost, `the writes that ${url} lacks`).to.be.empty;
   }
 
   #urlOfPod(pod: string): string {

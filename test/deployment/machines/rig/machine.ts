@@ -6,6 +6,8 @@ import { waitUntil } from './wait-until.ts';
 export const PRINT_JOURNAL =
   "journalctl --unit 'shiplog*' --no-hostname | grep -v 'a call was slow' | tail -n 40";
 
+export const READ_REPLICA_URL = 'https://10.0.0.3:4455';
+
 /** A guest that runs one node of `shiplog init` under systemd. */
 export class Machine {
   readonly guest: Guest;
@@ -80,4 +82,13 @@ export async function installPair(
   const machines = [new Machine(first, 'node1'), new Machine(second, 'node2')] as const;
   await Promise.all(machines.map((machine) => machine.install()));
   return { machines, pair: new Pair(machines, lab.clientAccess()) };
+}
+
+/** Boots a third machine, and sets it up as docs/operate/machines.md says. */
+export async function installReadReplica(lab: Lab): Promise<Machine> {
+  const { hostname } = new URL(READ_REPLICA_URL);
+  await lab.type(`bin/shiplog init add ${hostname} --read-replica`);
+  const machine = new Machine(await lab.addGuest(hostname), 'node3');
+  await machine.install();
+  return machine;
 }

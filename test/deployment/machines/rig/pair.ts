@@ -100,15 +100,23 @@ export class Pair<Node> {
   }
 
   async expectAllWrites(): Promise<void> {
-    const { urls, ...credentials } = this.#access;
+    for (const url of this.#access.urls) await this.#expectAllWritesAt(url, 'step');
+  }
+
+  /** The node at `url` has to have every write, and must not have become a member. */
+  async expectReadReplica(url: string): Promise<void> {
+    await this.#expectAllWritesAt(url, 'current');
+    for (const node of this.#nodes) expect((await this.statusOf(node)).members).to.have.length(2);
+  }
+
+  async #expectAllWritesAt(url: string, read: 'step' | 'current'): Promise<void> {
+    const { urls: _, ...credentials } = this.#access;
     const expected = [...this.#acknowledged];
     expect(expected).not.to.be.empty;
-    for (const url of urls) {
-      const node = connect(url, { ...credentials, timeout: `${TIMEOUT_MS}ms`, fresh: true });
-      const values = await Promise.all(expected.map((key) => node.get(key)));
-      const lost = expected.filter((key, index) => values[index] !== key);
-      expect(lost, `the writes that ${url} lacks`).to.be.empty;
-    }
+    const node = connect(url, { ...credentials, timeout: `${TIMEOUT_MS}ms`, read });
+    const values = await Promise.all(expected.map((key) => node.get(key)));
+    const lost = expected.filter((key, index) => values[index] !== key);
+    expect(lost, `the writes that ${url} lacks`).to.be.empty;
   }
 
   #startWriter(): Writer {
