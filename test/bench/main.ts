@@ -13,7 +13,7 @@ import { ROWS, rowsNamed, runRow } from './rows/rows.ts';
 const USAGE = `Usage: npm run bench -- [options]
 
 Measures the figures of docs/reference/benchmarks*.md and test/bench/README.md, beside valkey-server or redis-server,
-and etcd, webdis and postgres if they are on the PATH. HTTP reads need wrk.
+and etcd, webdis, kvrocks and postgres if they are on the PATH. HTTP reads need wrk.
 
   --headline       all rows (the default)
   --rows A,B       only some of ${ROWS.map((row) => row.name).join(',')}

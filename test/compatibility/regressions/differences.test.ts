@@ -33,9 +33,20 @@ describe('the comparison of workloads on two releases', () => {
     expect(namesOf(withBytes(5_000), withBytes(100))).to.deep.equal([]);
   });
 
+  it('reports an intended difference that exceeds its bound', () => {
+    const costs = [{ name: 'save: more requests', reason: 'A fix.', costMax: 2 }];
+    const linesAt = (requests: number): string[] =>
+      mismatches(differencesBetween(withRequests(1), withRequests(requests)), costs);
+    expect(linesAt(2)).to.deep.equal([]);
+    expect(linesAt(3)).to.deep.equal(['save: more requests (1 per call became 3)']);
+
+    const replies = [{ name: 'save: other replies', reason: 'A fix.', detail: '"+OK" became ":1"' }];
+    expect(mismatches(differencesBetween([CALL], [{ ...CALL, replies: ':2' }]), replies)).to.have.length(1);
+  });
+
   it('reports an unlisted difference, and a listed one that does not occur', () => {
     const found = ['listed', 'new'].map((name) => ({ name, detail: '1 became 2' }));
-    const intended = ['listed', 'gone'].map((name) => ({ name, reason: 'A fix.' }));
+    const intended = ['listed', 'gone'].map((name) => ({ name, reason: 'A fix.', detail: '1 became 2' }));
     expect(mismatches(found, intended)).to.deep.equal([
       'new (1 became 2)',
       'gone (listed as intended, but does not occur)',

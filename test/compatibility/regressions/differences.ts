@@ -6,12 +6,15 @@ export interface Difference {
   /** Says what differs. It has no measured figure, so it is the same in every run. */
   readonly name: string;
   readonly detail: string;
+  /** The later cost, if a cost has risen. */
+  readonly cost?: number;
 }
 
-export interface IntendedDifference {
-  readonly name: string;
-  readonly reason: string;
-}
+/** Each entry has a bound, so that it can't hide a further regression: the highest cost, or the exact replies. */
+export type IntendedDifference = { readonly name: string; readonly reason: string } & (
+  | { readonly costMax: number }
+  | { readonly detail: string }
+);
 
 /** Log records contain positions and ids, whose lengths vary between runs. */
 const LOGGED_BYTES_FACTOR = 1.1;
@@ -33,7 +36,7 @@ export function differencesBetween(
     if (after === undefined) return [];
     return [compareResults, compareRequests, compareLoggedBytes]
       .flatMap((compare) => compare(before, after) ?? [])
-      .map(({ name, detail }) => ({ name: `${subject}: ${name}`, detail }));
+      .map((difference) => ({ ...difference, name: `${subject}: ${difference.name}` }));
   });
 }
 
@@ -41,23 +44,33 @@ export function tableDifferences(was: TableCosts, is: TableCosts): readonly Diff
   const differences = [];
   if (is.listingMs > LISTING_FACTOR * was.listingMs + LISTING_SLACK_MS) {
     const detail = `${was.listingMs} ms became ${is.listingMs}`;
-    differences.push({ name: 'table / list folders beside expiring keys: more processor time', detail });
+    differences.push({
+      name: 'table / list folders beside expiring keys: more processor time',
+      detail,
+      cost: is.listingMs,
+    });
   }
   if (is.snapshotBytes > SNAPSHOT_FACTOR * was.snapshotBytes) {
     const detail = `${was.snapshotBytes} bytes became ${is.snapshotBytes}`;
-    differences.push({ name: 'table / snapshot after overwrites: larger', detail });
+    differences.push({ name: 'table / snapshot after overwrites: larger', detail, cost: is.snapshotBytes });
   }
   return differences;
 }
 
-/** Returns a line for each difference that is not intended, and for each intended one that is missing. */
+/** Returns a line for each difference that is not intended or exceeds its bound, and for each missing intended one. */
 export function mismatches(found: readonly Difference[], intended: readonly IntendedDifference[]): string[] {
-  const unintended = found.filter(({ name }) => !intended.some((each) => each.name === name));
+  const unintended = found.filter((difference) => !intended.some((each) => covers(each, difference)));
   const missing = intended.filter(({ name }) => !found.some((each) => each.name === name));
   return [
     ...unintended.map(({ name, detail }) => `${name} (${detail})`),
     ...missing.map(({ name }) => `${name} (listed as intended, but does not occur)`),
   ];
+}
+
+function covers(intended: IntendedDifference, { name, detail, cost = Infinity }: Difference): boolean {
+  return (
+    intended.name === name && ('costMax' in intended ? cost <= intended.costMax : detail === intended.detail)
+  );
 }
 
 type Calls = readonly Observation[];
@@ -77,7 +90,7 @@ function compareRequests(before: Calls, after: Calls): Difference | undefined {
   const medianOf = (calls: Calls): number =>
     calls.map(({ cost }) => cost?.requests ?? 0).sort((a, b) => a - b)[Math.floor(calls.length / 2)]!;
   const [was, is] = [medianOf(before), medianOf(after)];
-  return is > was ? { name: 'more requests', detail: `${was} per call became ${is}` } : undefined;
+  return is > was ? { name: 'more requests', detail: `${was} per call became ${is}`, cost: is } : undefined;
 }
 
 /** The mean includes the occasional call that rewrites a whole page of a collection. */
@@ -86,5 +99,5 @@ function compareLoggedBytes(before: Calls, after: Calls): Difference | undefined
     Math.round(calls.reduce((sum, { cost }) => sum + (cost?.loggedBytes ?? 0), 0) / calls.length);
   const [was, is] = [meanOf(before), meanOf(after)];
   if (is <= LOGGED_BYTES_FACTOR * was + LOGGED_BYTES_SLACK) return undefined;
-  return { name: 'more logged bytes', detail: `${was} per call became ${is}` };
+  return { name: 'more logged bytes', detail: `${was} per call became ${is}`, cost: is };
 }
