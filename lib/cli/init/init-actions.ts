@@ -264,23 +264,26 @@ export async function replacePackage(
   const version = (await versionOf(sharedPackage)) ?? context.version;
   // A second run finds the same package in the folders, and has to give the same advice.
   const installed = replaced === undefined || replaced === version ? context.version : replaced;
-  if (isOlder(version, installed)) return suggestGoingBack(context, options.directory, cluster, version);
+  // A chained replica of release 2.0 becomes a member if its upstream is promoted, as the members' restarts do.
+  const [chained, others]: [Machine[], Machine[]] = [[], []];
+  for (const machine of machines.toReversed()) {
+    ('follow' in (await editor.readConfiguration(machine)) ? chained : others).push(machine);
+  }
+  if (isOlder(version, installed)) {
+    return suggestGoingBack(context, options.directory, cluster, [...others, ...chained], version);
+  }
   if (cluster.archive !== undefined && (await editor.read('shared', SHARED_FILES.archiveKeys)) === '') {
     const command = initCommand(options.directory, 'add-archive-key');
     terminal.warn(`The archive is not encrypted. To encrypt it after the upgrade, run: ${command}`);
   }
-  terminal.note('Install one machine after the other, in any order.');
-  suggestInstalling(context, options.directory, cluster, machines.toReversed());
+  terminal.note('Install one machine after the other, in this order.');
+  suggestInstalling(context, options.directory, cluster, [...chained, ...others]);
   const finish = adminCommand(options.directory, [
     'upgrade',
     'finish',
     '--url',
     urlOfMachine(cluster.nodes[0]!),
   ]);
-  terminal.note(
-    '\nA node migrates its table at its first start, and an earlier release may then be unable to open it. ' +
-      'Read "Go back" in docs/operate/upgrade.md before you upgrade the last node.',
-  );
   terminal.note(
     `\nOnce all nodes, gateways and embedded replicas run the new release, finish the upgrade.\n  ${finish}`,
   );
@@ -290,6 +293,7 @@ function suggestGoingBack(
   context: CommandContext,
   directory: string,
   cluster: ClusterDescription,
+  machines: readonly Machine[],
   version: string,
 ): void {
   const { terminal } = context;
@@ -301,8 +305,8 @@ function suggestGoingBack(
   }
   terminal.note(`Shiplog ${version} is an earlier release, so these are the steps for going back.`);
   terminal.note('First copy client/ to each gateway, and run install-gateway.sh --use-package there.');
-  terminal.note('Then install one machine after the other.');
-  suggestInstalling(context, directory, cluster, machinesOf(cluster).toReversed(), ['--use-package']);
+  terminal.note('Then install one machine after the other, in this order.');
+  suggestInstalling(context, directory, cluster, machines, ['--use-package']);
 }
 
 function parseNodes(texts: readonly string[], existing: readonly Machine[]): readonly Machine[] {

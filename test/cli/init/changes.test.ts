@@ -195,6 +195,17 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       });
     }
 
+    it('installs a chained replica before the members, and takes it back after them', async () => {
+      await setUp('2.9.0');
+      await folder.init('add', '10.0.0.3', '10.0.0.4');
+      const chained = { ...folder.configuration('node3'), follow: 'https://10.0.0.2:4455' };
+      folder.userFile('cluster/node3/node3.json', JSON.stringify(chained));
+      const orderOf = async (version: string) =>
+        (await upgradeTo(version)).stdout.match(/node\d(?=\/install)/g);
+      expect(await orderOf('2.10.0')).to.deep.equal(['node3', 'node4', 'node2', 'node1']);
+      expect(await orderOf('2.9.0')).to.deep.equal(['node4', 'node2', 'node1', 'node3']);
+    });
+
     it("prints no install command for a release that can't open the table", async () => {
       await setUp('2.0.0');
       const { stdout, stderr } = await upgradeTo('1.2.0');

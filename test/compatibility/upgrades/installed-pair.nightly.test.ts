@@ -1,6 +1,6 @@
 /**
- * A pair as `shiplog init` sets it up, with TLS, tokens, an encrypted archive and two gateways, goes through an
- * upgrade by its install scripts. Each test goes on from the one before.
+ * A pair as `shiplog init` sets it up, with TLS, tokens, an encrypted archive, a chained replica and two gateways,
+ * goes through an upgrade by its install scripts. Each test goes on from the one before.
  */
 import { appendFileSync, createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,6 +27,7 @@ const NODES = [
   { name: 'node1', address: '10.0.0.1' },
   { name: 'node2', address: '10.0.0.2' },
 ] as const;
+const CHAINED = { name: 'node3', address: '10.0.0.3' } as const;
 const GATEWAY_HOSTS = ['10.0.0.11', '10.0.0.12'];
 const GATEWAY_SOCKET = '/run/shiplog-redis/redis.sock';
 const CHECKOUT = '/opt/checkout';
@@ -43,7 +44,7 @@ const BACK = '--use-package';
 /** The checkout may still have the version of the previous release. */
 const FORWARD = packageJson.version === OLD.version ? BACK : '';
 
-type Node = (typeof NODES)[number];
+type Node = (typeof NODES)[number] | typeof CHAINED;
 
 describe(`an installed pair of ${OLD.version} with a million sessions, under load`, function () {
   this.bail(true).timeout(15 * 60_000);
@@ -77,25 +78,21 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await site?.close();
   });
 
-  it('upgrades the replica and the gateways, and takes them back while the primary has the old release', async () => {
-    const replica = (await inOrder('replica'))[0]!;
-    await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
-    await installOnNodes([replica], FORWARD);
+  it('upgrades all nodes and gateways, and takes them back, in the order that `init upgrade` prints', async () => {
+    await installOnNodes(await nodesToInstall(await bundleArchive()), FORWARD);
     await installGateways(FORWARD);
-    expect((await statuses())[NODES.indexOf(replica)]).to.include({
-      role: 'replica',
-      version: packageJson.version,
-    });
+    await expectVersion(packageJson.version);
+    expect(await statusOf(CHAINED)).to.include({ readReplica: true });
 
-    await site.type('bin/shiplog init upgrade old.tar.gz');
+    const nodes = await nodesToInstall('old.tar.gz');
     await installGateways(BACK);
-    await installOnNodes([replica], BACK);
+    await installOnNodes(nodes, BACK);
     await expectVersion(OLD.version);
   });
 
-  it('upgrades the primary, the replica and then the gateways', async () => {
+  it('upgrades the primary before the replica', async () => {
     await site.type(`bin/shiplog init upgrade ${await bundleArchive()}`);
-    await installOnNodes(await inOrder('primary', 'replica'), FORWARD);
+    await installOnNodes([CHAINED, ...(await inOrder('primary', 'replica'))], FORWARD);
     await installGateways(FORWARD);
     await expectVersion(packageJson.version);
   });
@@ -124,7 +121,7 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
   it('has lost no write', async () => {
     for (const application of applications.values()) await application.stop();
     await untilReadyToFailOver();
-    for (const node of NODES) await expectAllSessions(sessions, urlOf(node));
+    for (const node of [...NODES, CHAINED]) await expectAllSessions(sessions, urlOf(node));
   });
 
   it('restores a moment before the upgrade', async () => {
@@ -144,7 +141,7 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
   async function installOldRelease(): Promise<void> {
     const addresses = NODES.map(({ address }) => address);
-    const boots = [...addresses, ...GATEWAY_HOSTS].map((address) =>
+    const boots = [...addresses, CHAINED.address, ...GATEWAY_HOSTS].map((address) =>
       site.boot(address, { checkoutAt: CHECKOUT }),
     );
     await Promise.all([startBucket(site), ...boots]);
@@ -172,6 +169,23 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await Promise.all(NODES.map(({ address, name }) => runScript(address, name, 'install.sh')));
     await untilReadyToFailOver();
     await Promise.all(GATEWAY_HOSTS.map(installOldGateway));
+    await installOldChainedReplica();
+  }
+
+  async function installOldChainedReplica(): Promise<void> {
+    await site.type(`old/bin/shiplog init add ${CHAINED.address}`);
+    const file = join(site.home, 'shiplog-cluster', CHAINED.name, `${CHAINED.name}.json`);
+    const { firstPrimary: _, ...options } = JSON.parse(readFileSync(file, 'utf8')) as Record<string, unknown>;
+    const follow = urlOf((await inOrder('replica'))[0]!);
+    writeFileSync(file, JSON.stringify({ ...options, follow }, null, 2));
+    await runScript(CHAINED.address, CHAINED.name, 'install.sh');
+  }
+
+  /** Puts the package into the folders. Returns the nodes in the order of the printed commands. */
+  async function nodesToInstall(file: string): Promise<readonly Node[]> {
+    const printed = await site.type(`bin/shiplog init upgrade ${file}`);
+    const placeOf = ({ name }: Node): number => printed.indexOf(`${name}/install.sh`);
+    return [...NODES, CHAINED].toSorted((one, other) => placeOf(one) - placeOf(other));
   }
 
   async function installOldGateway(host: string): Promise<void> {
@@ -232,7 +246,10 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
   }
 
   async function expectVersion(version: string): Promise<void> {
-    for (const status of await statuses()) expect(status).to.include({ version });
+    for (const status of [...(await statuses()), await statusOf(CHAINED)]) {
+      expect(status).to.include({ version });
+      expect(status.members.map(({ name }) => name)).to.have.members(NODES.map(({ name }) => name));
+    }
     for (const host of GATEWAY_HOSTS) {
       expect(await site.type(`ssh root@${host} shiplog --version`)).to.equal(`${version}\n`);
     }
@@ -258,11 +275,14 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
   }
 
   function statuses(): Promise<readonly NodeStatus[]> {
+    return Promise.all(NODES.map(statusOf));
+  }
+
+  async function statusOf(node: Node): Promise<NodeStatus> {
     const access = '--cacert $SHIPLOG_CA_FILE -H "Authorization: Bearer $(cat $SHIPLOG_TOKEN_FILE)"';
-    const curl = `curl -fsS --max-time 10 ${access}`;
-    return Promise.all(
-      NODES.map(async (node) => JSON.parse(await site.type(`${curl} ${urlOf(node)}/status`)) as NodeStatus),
-    );
+    return JSON.parse(
+      await site.type(`curl -fsS --max-time 10 ${access} ${urlOf(node)}/status`),
+    ) as NodeStatus;
   }
 });
 
