@@ -81,8 +81,9 @@ export type Soundness = v.InferOutput<typeof SOUNDNESS>;
  */
 export async function askSoundness(calls: PeerCalls, url: string): Promise<Soundness> {
   const answer = validated(SOUNDNESS, await calls.ask(url, ROWS_PATH, SOUNDNESS_QUESTION, ANSWER_MS_MAX));
-  if (answer === undefined)
+  if (answer === undefined) {
     throw new ShiplogError('peer-protocol', 'the peer did not say whether it is sound');
+  }
   return answer;
 }
 

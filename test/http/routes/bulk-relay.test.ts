@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { WriteService } from '../../../lib/services/write-service.ts';
 import { forwardBulkRequest } from '../../../lib/cluster/forwarding/forwarded-bulk-request.ts';
 import { RealTransport } from '../../../lib/env/network/real-transport.ts';
 import { type Transport, bodyOf } from '../../../lib/env/network/transport.ts';
@@ -190,7 +189,7 @@ describe('an import, an undo or a range delete at a replica', () => {
   it('stops a range delete with progress=false when its client closes the connection', async () => {
     await primary.post('/import', lineOf('a'));
     const mayWrite = Promise.withResolvers<void>();
-    const writes = primary.node.writes as WriteService;
+    const writes = primary.node.writes;
     const executeGuarded = writes.executeGuarded.bind(writes);
     stub(writes, 'executeGuarded').callsFake((...given) =>
       mayWrite.promise.then(() => executeGuarded(...given)),

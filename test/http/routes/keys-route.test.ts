@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import { stub } from 'sinon';
 
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { WriteService } from '../../../lib/services/write-service.ts';
 import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -179,7 +178,7 @@ describe('the list of keys', () => {
     it('are named where it breaks off', async () => {
       const rows = Array.from({ length: 200 }, (_, index) => ({ key: `many/${index}`, value: '' }));
       await server.memory.putAll(rows);
-      stub(server.node.writes as WriteService, 'executeGuarded')
+      stub(server.node.writes, 'executeGuarded')
         .callThrough()
         .onSecondCall()
         .rejects(new ShiplogError('disk-full', 'no room'));
