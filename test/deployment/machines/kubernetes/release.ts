@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
 import { type Access, openAccess } from '../../../../lib/client/admin/access.ts';
 import { ShiplogClient } from '../../../../lib/client/admin/shiplog-client.ts';
-import { connect } from '../../../../lib/client/index.ts';
+import { type ConnectOptions, connect } from '../../../../lib/client/index.ts';
 import type { StatusDocument } from '../../../../lib/client/admin/status-document.ts';
 import type { Lab } from '../rig/lab.ts';
 import { waitUntil } from '../rig/wait-until.ts';
@@ -85,21 +85,21 @@ export class Release {
   }
 
   async expectAllWrites(): Promise<void> {
-    for (const pod of PODS) await this.#expectAllWritesAt(this.#urlOfPod(pod), 'step');
+    for (const pod of PODS) await this.#expectAllWritesAt(this.#urlOfPod(pod), { fresh: true });
   }
 
   async expectAllWritesOnReadReplica(): Promise<void> {
     const url = this.#urlOf('shiplog-read');
-    await this.#expectAllWritesAt(url, 'current');
+    await this.#expectAllWritesAt(url, { read: 'current' });
     const { readReplica, members } = await new ShiplogClient({ ...this.#access, url }).status();
     expect(readReplica).to.be.true;
     expect(members.map(({ name }) => name)).to.have.members(PODS);
   }
 
-  async #expectAllWritesAt(url: string, read: 'step' | 'current'): Promise<void> {
+  async #expectAllWritesAt(url: string, freshness: ConnectOptions): Promise<void> {
     const expected = [...this.#acknowledged];
     expect(expected).not.to.be.empty;
-    const node = connect(url, { ...this.#credentials, timeout: TIMEOUT, read });
+    const node = connect(url, { ...this.#credentials, timeout: TIMEOUT, ...freshness });
     const stored = new Map<string, string>();
     for await (const { key, value } of node.list({ prefix: 'written/' })) stored.set(key, value);
     const lost = expected.filter((key) => stored.get(key) !== key);

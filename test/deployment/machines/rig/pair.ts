@@ -5,7 +5,7 @@ import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
-import { connect } from '../../../../lib/client/index.ts';
+import { type ConnectOptions, connect } from '../../../../lib/client/index.ts';
 import type { NodeStatus } from '../../../../lib/protocol/status-document.ts';
 import { waitUntil } from './wait-until.ts';
 import { Writer } from './writer.ts';
@@ -100,20 +100,20 @@ export class Pair<Node> {
   }
 
   async expectAllWrites(): Promise<void> {
-    for (const url of this.#access.urls) await this.#expectAllWritesAt(url, 'step');
+    for (const url of this.#access.urls) await this.#expectAllWritesAt(url, { fresh: true });
   }
 
   /** The node at `url` has to have every write, and must not have become a member. */
   async expectReadReplica(url: string): Promise<void> {
-    await this.#expectAllWritesAt(url, 'current');
+    await this.#expectAllWritesAt(url, { read: 'current' });
     for (const node of this.#nodes) expect((await this.statusOf(node)).members).to.have.length(2);
   }
 
-  async #expectAllWritesAt(url: string, read: 'step' | 'current'): Promise<void> {
+  async #expectAllWritesAt(url: string, freshness: ConnectOptions): Promise<void> {
     const { urls: _, ...credentials } = this.#access;
     const expected = [...this.#acknowledged];
     expect(expected).not.to.be.empty;
-    const node = connect(url, { ...credentials, timeout: `${TIMEOUT_MS}ms`, read });
+    const node = connect(url, { ...credentials, timeout: `${TIMEOUT_MS}ms`, ...freshness });
     const values = await Promise.all(expected.map((key) => node.get(key)));
     const lost = expected.filter((key, index) => values[index] !== key);
     expect(lost, `the writes that ${url} lacks`).to.be.empty;
