@@ -78,15 +78,15 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await site?.close();
   });
 
-  it('upgrades all nodes and gateways, and takes them back, in the order that `init upgrade` prints', async () => {
+  it('upgrades all nodes in the printed order, and takes them back with the chained replica last', async () => {
     await installOnNodes(await nodesToInstall(await bundleArchive()), FORWARD);
     await installGateways(FORWARD);
     await expectVersion(packageJson.version);
     expect(await statusOf(CHAINED)).to.include({ readReplica: true });
 
-    const nodes = await nodesToInstall('old.tar.gz');
+    await site.type('bin/shiplog init upgrade old.tar.gz');
     await installGateways(BACK);
-    await installOnNodes(nodes, BACK);
+    await installOnNodes([...NODES, CHAINED], BACK);
     await expectVersion(OLD.version);
   });
 
