@@ -35,6 +35,8 @@ export function bundleSources(checkout: string, target: string): void {
     platform: 'node',
     format: 'cjs',
     external: ['better-sqlite3', 'ioredis', 'lua-redis-wasm'],
+    // Early releases import the metrics library by its former name.
+    alias: { 'prom-client': '@prometheus-io/client' },
     define: { ...IMPORT_META },
     banner: { js: HEAD },
   });
