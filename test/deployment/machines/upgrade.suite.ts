@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
 import manifest from '../../../package.json' with { type: 'json' };
+import { releases } from '../../support/previous-version.ts';
 import { BUNDLE_NAME, unpackBundle } from '../../support/release-bundle.ts';
 import { previousRelease } from './images/images.ts';
 import { Lab } from './rig/lab.ts';
@@ -14,6 +15,9 @@ import {
 } from './rig/machine.ts';
 import type { Pair } from './rig/pair.ts';
 import { whileCounting } from './rig/while-counting.ts';
+
+/** The scripts would keep the previous release while the checkout still has its version. */
+const FORWARD = manifest.version === releases()[0]!.version ? '--use-package' : '';
 
 describe('an upgrade', () => {
   let lab: Lab;
@@ -36,10 +40,11 @@ describe('an upgrade', () => {
 
   it('loses no write, even if the scripts of both machines start together', async () => {
     await lab.type(`bin/shiplog init upgrade ${await lab.makeBundle()}`);
+    const gateway = await gatewayHost.gateway();
     await pair.underWrites(() =>
-      whileCounting(gatewayHost.guest, async () => {
-        await Promise.all(machines.map((machine) => machine.install('--wait 600')));
-        await gatewayHost.installGateway();
+      whileCounting(gateway, async () => {
+        await Promise.all(machines.map((machine) => machine.install(`--wait 600 ${FORWARD}`)));
+        await gatewayHost.installGateway(FORWARD);
       }),
     );
     for (const machine of machines) {

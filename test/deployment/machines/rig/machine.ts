@@ -27,12 +27,12 @@ export class Machine {
   }
 
   /** The gateway waits as long for the cluster as the tests' other client does. */
-  async installGateway(): Promise<string> {
+  async installGateway(flags = ''): Promise<string> {
     const dropIn = '[Service]\nEnvironment="GATEWAY_FLAGS=--timeout 60s"';
     const directory = '/etc/systemd/system/shiplog-redis.service.d';
     await this.guest.run(`mkdir -p ${directory} && echo '${dropIn}' >${directory}/timeout.conf`);
     await this.guest.receive('shiplog-cluster/client');
-    return this.guest.run('sh client/install-gateway.sh');
+    return this.guest.run(`sh client/install-gateway.sh ${flags}`);
   }
 
   /** Returns what an application needs to reach the gateway. */
