@@ -249,6 +249,11 @@ export async function replacePackage(
   const editor = new FolderEditor(environment, options);
   await editor.checkComplete(machines);
   await checkNoKeyIsLost(editor, cluster.nodes);
+  // A chained replica of release 2.0 becomes a member if its upstream is promoted, as the members' restarts do.
+  const [chained, others]: [Machine[], Machine[]] = [[], []];
+  for (const machine of machines.toReversed()) {
+    ('follow' in (await editor.readConfiguration(machine)) ? chained : others).push(machine);
+  }
   const sharedPackage = editor.path('shared', PACKAGE_FILES.package);
   const replaced = await versionOf(sharedPackage);
   if (await editor.dropOutdatedBundle(cluster, files)) {
@@ -264,11 +269,6 @@ export async function replacePackage(
   const version = (await versionOf(sharedPackage)) ?? context.version;
   // A second run finds the same package in the folders, and has to give the same advice.
   const installed = replaced === undefined || replaced === version ? context.version : replaced;
-  // A chained replica of release 2.0 becomes a member if its upstream is promoted, as the members' restarts do.
-  const [chained, others]: [Machine[], Machine[]] = [[], []];
-  for (const machine of machines.toReversed()) {
-    ('follow' in (await editor.readConfiguration(machine)) ? chained : others).push(machine);
-  }
   if (isOlder(version, installed)) {
     return suggestGoingBack(context, options.directory, cluster, [...others, ...chained], version);
   }

@@ -206,6 +206,16 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
       expect(await orderOf('2.9.0')).to.deep.equal(['node4', 'node2', 'node1', 'node3']);
     });
 
+    it("changes no folder if a machine's configuration is broken", async () => {
+      const installed = fakePackage(folder.scratch, '2.9.0');
+      await folder.init('10.0.0.1', '10.0.0.2', '--witness', '10.0.0.9', '--package', installed);
+      folder.userFile('cluster/witness/witness.json', '{');
+      const packageOf = () => readFileSync(`${folder.scratch}/cluster/node2/shiplog.tgz`);
+      const before = packageOf();
+      expect((await rejectionOf(upgradeTo('2.10.0'))).message).to.include('witness.json');
+      expect(packageOf().equals(before)).to.be.true;
+    });
+
     it("prints no install command for a release that can't open the table", async () => {
       await setUp('2.0.0');
       const { stdout, stderr } = await upgradeTo('1.2.0');
