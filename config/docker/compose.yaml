@@ -15,7 +15,7 @@ x-container: &container
 x-server: &server
   <<: *container
   restart: unless-stopped
-  # A primary waits up to 8 s for a replica that is catching up. It then takes at most 4 s to hand over, and 10 s to stop.
+  # A primary takes up to 12 s to wait for a replica and hand over to it, and then up to 12 s to stop.
   stop_grace_period: 25s
 
 x-member: &member

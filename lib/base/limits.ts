@@ -220,7 +220,7 @@ export const LIMITS = {
   successorWaitMs: 8_000,
   /** The same wait under systemd, which extends its stop timeout when the node asks for that. */
   successorWaitUnderSystemdMs: 120_000,
-  /** A stopping primary waits this long for its successor to take over. */
+  /** A stopping primary waits at least this long for its successor to take over. */
   resignationMs: 4_000,
   /** The same wait under systemd. A machine that shuts down is busy, because it stops all its services at once. */
   resignationUnderSystemdMs: 15_000,

@@ -136,9 +136,10 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       // A primary resigns only at SIGTERM. Ctrl-C and the end of the parent process stop all nodes of a local
       // cluster at once, so no replica would be left to take over.
       if (end === 'SIGTERM') {
+        const signalledMs = environment.clock.monotonicMs();
         const failure = await Promise.race([untilSuccessor(node, systemd), signals.killed, node.failed]);
         if (failure !== undefined) throw failure;
-        await resign(context, node, systemd);
+        await resign(context, node, systemd, environment.clock.monotonicMs() - signalledMs);
       }
     }
   } catch (error) {
@@ -181,12 +182,19 @@ async function untilSuccessor(node: ServedNode, systemd: SystemdNotify): Promise
   await node.untilSuccessor(waitMsMax);
 }
 
+/**
+ * The handover gets the time that the wait for a successor has left over. A primary that leaves in the middle
+ * of it makes another replica begin a failover, which races with the successor and prolongs the write pause.
+ */
 async function resign(
   { environment: { clock } }: ServeContext,
   node: ServedNode,
   systemd: SystemdNotify,
+  waitedMs: number,
 ): Promise<void> {
-  const timeoutMs = systemd.isConnected ? LIMITS.resignationUnderSystemdMs : LIMITS.resignationMs;
+  const timeoutMs = systemd.isConnected
+    ? LIMITS.resignationUnderSystemdMs
+    : Math.max(LIMITS.resignationMs, LIMITS.successorWaitMs - waitedMs);
   using _extension = systemd.extendTimeout();
   const deadline = deadlineAfter(clock, timeoutMs, () => new Error('the hand-over takes too long'));
   await unlessAborted(node.resign(timeoutMs), deadline.signal);

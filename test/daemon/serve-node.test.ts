@@ -19,9 +19,11 @@ describe('serveNode', () => {
   let appliedTls: TlsCredentials[];
   let failed: PromiseWithResolvers<Error>;
   let input: ServeInput | undefined;
+  let nowMs: number;
 
   beforeEach(() => {
     context = createTestContext();
+    nowMs = 0;
     calls = [];
     applied = [];
     appliedTokens = [];
@@ -67,14 +69,30 @@ describe('serveNode', () => {
   const isReady = (): boolean => context.said.stdout.includes('listens at http://127.0.0.1:4455\n');
 
   it('says when the node is ready, and at SIGTERM hands over and stops it once', async () => {
+    context.environment.clock.monotonicMs = () => nowMs;
     const serving = serve({ name: 'n1' });
     await until(isReady);
     expect(context.said.stdout).to.equal('n1 listens at http://127.0.0.1:4455\n');
     context.signal();
     await serving;
-    expect(calls).to.deep.equal(['start', 'wait 8000', 'resign 4000', 'stop']);
+    expect(calls).to.deep.equal(['start', 'wait 8000', 'resign 8000', 'stop']);
     expect(context.exitCode).to.equal(undefined);
   });
+
+  for (const [waitedMs, leftMs] of [
+    [3_000, 5_000],
+    [8_000, 4_000],
+  ] as const) {
+    it(`leaves the handover ${leftMs} ms after a wait of ${waitedMs} ms for the successor`, async () => {
+      context.environment.clock.monotonicMs = () => nowMs;
+      const untilSuccessor = async (): Promise<void> => void (nowMs += waitedMs);
+      const serving = serve({}, { start: async (given) => ({ ...(await start(given)), untilSuccessor }) });
+      await until(isReady);
+      context.signal();
+      await serving;
+      expect(calls).to.deep.equal(['start', `resign ${leftMs}`, 'stop']);
+    });
+  }
 
   it('allows more time for the wait and the handover under systemd', async () => {
     await using socket = await open('/dev/null', 'w');
@@ -94,7 +112,7 @@ describe('serveNode', () => {
     const resign = (): Promise<void> => new Promise(() => {});
     const serving = serve({}, { start: async (given) => ({ ...(await start(given)), resign }) });
     await until(isReady);
-    clock.setTimer = (delayMs, callback) => setTimer(delayMs < 5_000 ? 1 : delayMs, callback);
+    clock.setTimer = (delayMs, callback) => setTimer(delayMs <= 8_000 ? 1 : delayMs, callback);
     context.signal();
     await serving;
     expect(calls).to.deep.equal(['start', 'wait 8000', 'stop']);

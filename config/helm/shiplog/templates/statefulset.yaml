@@ -47,7 +47,7 @@ spec:
       {{- if .Values.maintenance }}
       terminationGracePeriodSeconds: 1
       {{- else }}
-      # After the delay, a node takes at most 8 s to wait for a replica, 4 s to hand over and 10 s to stop.
+      # After the delay, a node takes up to 12 s to wait for a replica and hand over to it, and 12 s to stop.
       terminationGracePeriodSeconds: {{ add .Values.shutdownDelaySeconds 25 }}
       {{- end }}
       securityContext:
