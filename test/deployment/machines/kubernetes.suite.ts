@@ -48,7 +48,7 @@ describe('Kubernetes', function () {
     const ca = await createSecrets();
     await type(`git -C '${PROJECT}' archive ${releases()[0]!.commit} config/helm | tar -x`);
     await install();
-    expect(await type(commandsWith('helm install')[1]!)).to.include('shiplog-2');
+    expect(await typeInPod(commandsWith('helm install')[1]!)).to.include('shiplog-2');
     release = await Release.open(lab, ca);
 
     const refusal = await lab.type('kubectl run unrestricted --image=none --dry-run=server').catch(String);
@@ -62,7 +62,8 @@ describe('Kubernetes', function () {
     release.underWrites(async () => {
       await takeChartOfCheckout();
       const [upgrade, finish] = commandsWith('shiplog upgrade finish');
-      await type(`${upgrade} --values '${PROBE_VALUES}'`, finish!);
+      await type(`${upgrade} --values '${PROBE_VALUES}'`);
+      await typeInPod(finish!);
       const images = await type("kubectl get pods -o jsonpath='{.items[*].spec.containers[0].image}'");
       expect(images.split(' ').map((image) => image.split(':')[1])).to.eql(Array(3).fill(CHECKOUT_TAG));
       await release.untilReady();
@@ -152,6 +153,16 @@ describe('Kubernetes', function () {
   /** Runs commands in one shell, until one fails. */
   function type(...commands: readonly string[]): Promise<string> {
     return lab.type(['set -e', ...commands].join('\n'));
+  }
+
+  /** A command in a pod shares one emulated processor with the node, so that node may answer it too late. */
+  async function typeInPod(command: string, attemptsLeft = 3): Promise<string> {
+    try {
+      return await type(command);
+    } catch (error) {
+      if (attemptsLeft === 1 || !/no (connection|answer) within/.test(String(error))) throw error;
+      return typeInPod(command, attemptsLeft - 1);
+    }
   }
 
   /** Runs the manual's `helm install` with its values for production. */
