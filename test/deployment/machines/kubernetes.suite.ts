@@ -20,7 +20,6 @@ import { waitUntil } from './rig/wait-until.ts';
 import { whileCounting } from './rig/while-counting.ts';
 
 const LAB_VALUES = join(import.meta.dirname, 'kubernetes/lab-values.yaml');
-const PROBE_VALUES = join(import.meta.dirname, 'kubernetes/probe-values.yaml');
 const PRINT_JOURNAL = 'journalctl --unit kubelet --unit kube-proxy --no-hostname --lines 15';
 const PRINT_PODS = `kubectl get nodes,pods,pvc -o wide; kubectl events --types Warning | tail -n 30
   for pod in $(kubectl get pods -o name); do kubectl logs $pod --all-containers --prefix --tail 40; done; true`;
@@ -62,7 +61,7 @@ describe('Kubernetes', function () {
     release.underWrites(async () => {
       await takeChartOfCheckout();
       const [upgrade, finish] = commandsWith('shiplog upgrade finish');
-      await type(`${upgrade} --values '${PROBE_VALUES}'`);
+      await type(upgrade!);
       await typeInPod(finish!);
       const images = await type("kubectl get pods -o jsonpath='{.items[*].spec.containers[0].image}'");
       expect(images.split(' ').map((image) => image.split(':')[1])).to.eql(Array(3).fill(CHECKOUT_TAG));
@@ -140,7 +139,7 @@ describe('Kubernetes', function () {
       return archive?.isListed === true && archive.ageMs === 0;
     });
     await type('helm uninstall shiplog --cascade foreground --wait');
-    await install(`--values '${PROBE_VALUES}' --set maintenance=true`);
+    await install('--set maintenance=true');
     await type(...commandsWith('shiplog restore'));
     await release.underWrites(async (primary) => void expect(primary.clusterId).not.to.equal(clusterId));
   });

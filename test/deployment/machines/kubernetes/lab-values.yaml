@@ -2,6 +2,9 @@
 config:
   failoverAfterMs: 20s
   forwardTimeoutMs: 30s
+# Each probe costs an emulated node a TLS handshake.
+livenessProbe: { periodSeconds: 30, timeoutSeconds: 20 }
+readinessProbe: { periodSeconds: 8, timeoutSeconds: 8, failureThreshold: 4 }
 # The cluster has no Prometheus Operator.
 serviceMonitor: { enabled: false }
 # A pod takes longer to start than DNS caches its old address, so a rollout needs no long pause.
