@@ -270,7 +270,7 @@ export async function replacePackage(
   // A second run finds the same package in the folders, and has to give the same advice.
   const installed = replaced === undefined || replaced === version ? context.version : replaced;
   if (isOlder(version, installed)) {
-    return suggestGoingBack(context, options.directory, cluster, [...others, ...chained], version);
+    return suggestGoingBack(context, options.directory, cluster, { chained, others }, version);
   }
   if (cluster.archive !== undefined && (await editor.read('shared', SHARED_FILES.archiveKeys)) === '') {
     const command = initCommand(options.directory, 'add-archive-key');
@@ -293,7 +293,7 @@ function suggestGoingBack(
   context: CommandContext,
   directory: string,
   cluster: ClusterDescription,
-  machines: readonly Machine[],
+  { chained, others }: Readonly<Record<'chained' | 'others', readonly Machine[]>>,
   version: string,
 ): void {
   const { terminal } = context;
@@ -306,7 +306,12 @@ function suggestGoingBack(
   terminal.note(`Shiplog ${version} is an earlier release, so these are the steps for going back.`);
   terminal.note('First copy client/ to each gateway, and run install-gateway.sh --use-package there.');
   terminal.note('Then install one machine after the other, in this order.');
-  suggestInstalling(context, directory, cluster, machines, ['--use-package']);
+  for (const { name } of chained) {
+    terminal.note(
+      `If ${name} follows the primary when its turn comes, promote another member first. Otherwise ${name} becomes a member.`,
+    );
+  }
+  suggestInstalling(context, directory, cluster, [...others, ...chained], ['--use-package']);
 }
 
 function parseNodes(texts: readonly string[], existing: readonly Machine[]): readonly Machine[] {

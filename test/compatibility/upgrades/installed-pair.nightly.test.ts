@@ -86,7 +86,10 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
     await site.type('bin/shiplog init upgrade old.tar.gz');
     await installGateways(BACK);
-    await installOnNodes([...NODES, CHAINED], BACK);
+    await installOnNodes(NODES, BACK);
+    await makeUpstreamOfChained('primary');
+    await makeUpstreamOfChained('replica');
+    await installOnNodes([CHAINED], BACK);
     await expectVersion(OLD.version);
   });
 
@@ -211,6 +214,14 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
       await runScript(address, name, `install.sh ${flag}`);
       await untilAllWorks();
     }
+  }
+
+  /** The members' restarts leave the upstream in either role, depending on how long they take. */
+  async function makeUpstreamOfChained(role: 'primary' | 'replica'): Promise<void> {
+    const { url } = (await statusOf(CHAINED)).upstream!;
+    const target = NODES.find((node) => (urlOf(node) === url) === (role === 'primary'))!;
+    await site.type(`bin/shiplog promote ${urlOf(target)} --yes`);
+    await untilAllWorks();
   }
 
   async function installGateways(flag: string): Promise<void> {
