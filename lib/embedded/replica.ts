@@ -38,6 +38,7 @@ export class Replica extends Client implements AsyncDisposable {
     guard(this.prototype, { at: CLIENT.at, entry: CLIENT.entry, entryBytes: CLIENT.entryBytes });
   }
 
+  /** @internal Its declaration would make users' compilers load the node's types, and those of its packages. */
   constructor(nodes: Nodes, own: OwnNode) {
     super(nodes);
     this.#own = own;
