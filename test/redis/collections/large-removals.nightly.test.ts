@@ -96,13 +96,13 @@ describe('a script whose deletes exceed a frame', () => {
 });
 
 describe('a read of more keys than a batch takes', () => {
-  it('works as a lone command, and is refused in a transaction', async () => {
+  it('works as a lone command, and in a transaction', async () => {
     await using resources = new AsyncDisposableStack();
     const cluster = resources.adopt(await TestCluster.create(), (created) => created.dispose());
     const { wire } = resources.use(await GatewayRig.start(await cluster.start('node')));
     await wire.pipeline([NAMES[0]!, NAMES.at(-1)!].map((name) => ['sadd', name, 'same', name]));
     expect(await wire.call('sunion', ...NAMES)).to.match(/^\*3 /);
     const replies = await wire.pipeline([['multi'], ['sunion', ...NAMES], ['exec']]);
-    expect(replies[2]).to.include('expected at most 16384');
+    expect(replies[2]!.match(/same|entry\d+/g)).to.have.members(['same', NAMES[0], NAMES.at(-1)]);
   });
 });
