@@ -117,6 +117,8 @@ describe('the arm64 bundle', function () {
     expect(await rowsOf(x64)).to.have.length(2 * ROW_COUNT);
     await arm64.caughtUpWith(x64, LIMIT_MS);
     const lsn = await x64.visibleLsn();
+    // After its restart, the emulated node's table may need longer than the 5 s that a digest waits for it.
+    await eventually(async () => !(await arm64.digest(lsn)).includes('error:timeout'), LIMIT_MS);
     expect(await arm64.digest(lsn)).to.equal(await x64.digest(lsn));
   });
 
