@@ -21,6 +21,7 @@ import { manualFailover } from '../cluster/promotion/manual-failover.ts';
 import type { FailoverPolicy } from '../cluster/failover-policy.ts';
 import { Fencing } from '../cluster/following/fencing.ts';
 import { Following } from '../cluster/following/following.ts';
+import { UpstreamReturn } from '../cluster/following/upstream-return.ts';
 import { NodeFacts } from '../cluster/peers/node-facts.ts';
 import type { VoteBook } from '../cluster/votes/vote-book.ts';
 import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
@@ -260,6 +261,7 @@ function controlLoopOf(
   return new ControlLoop({
     ...parts,
     policy,
+    upstreamReturn: new UpstreamReturn(parts),
     runHousekeeping: () => {
       deferredSaves.retry();
       tableRepair.attempt();

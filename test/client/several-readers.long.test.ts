@@ -1,6 +1,5 @@
 /** Reads and watches on real nodes: a primary, its replica, and a chained replica behind a link that can stall. */
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
 import { type AddressInfo, type Socket, connect as connectTcp, createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -49,12 +48,8 @@ describe('a client of several real nodes', () => {
   beforeEach(async () => {
     [lagMs, readers] = [0, []];
     await eventually(async () => (await replica.request('GET', '/readyz?step')).status === 200);
-    // If the replica's restart has taken over 3 s, the chained replica has left the link for good.
-    if ((await chained.status()).upstream!.url === primary.url) {
-      await chained.kill();
-      rmSync(join(cluster.directory, 'chained'), { recursive: true });
-      await chained.restart();
-    }
+    // If the replica's restart has taken over 3 s, the chained replica has left the link for a while.
+    await eventually(async () => (await chained.status()).upstream!.url !== primary.url, 60_000);
     await primary.set('key', 'old');
     await chained.caughtUpWith(primary);
   });

@@ -308,7 +308,7 @@ function suggestGoingBack(
   terminal.note('Then install one machine after the other, in this order.');
   for (const { name } of chained) {
     terminal.note(
-      `If ${name} follows the primary when its turn comes, promote another member first. Otherwise ${name} becomes a member.`,
+      `When its turn comes, ${name} must follow its configured upstream, and that must be a replica: promote another member if needed. Otherwise ${name} becomes a member.`,
     );
   }
   suggestInstalling(context, directory, cluster, [...others, ...chained], ['--use-package']);

@@ -12,6 +12,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { TICK_MS, endOfPauseMs } from '../../env/time/ticks.ts';
 import type { FailoverPolicy } from '../failover-policy.ts';
+import type { UpstreamReturn } from '../following/upstream-return.ts';
 import type { PromotionCoordinator } from '../promotion/promotion-coordinator.ts';
 import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
@@ -23,6 +24,7 @@ export interface ControlLoopDependencies {
   readonly role: Pick<Role, 'state' | 'fail'>;
   readonly coordinator: Pick<PromotionCoordinator, 'poll' | 'news'>;
   readonly policy: Pick<FailoverPolicy, 'news' | 'facts' | 'sample' | 'perform' | 'stop'>;
+  readonly upstreamReturn: Pick<UpstreamReturn, 'hasMoved' | 'attempt'>;
   readonly runHousekeeping: () => void;
 }
 
@@ -70,9 +72,14 @@ export class ControlLoop {
   }
 
   #gather(nowMs: number): ControlTaskFacts {
-    const { role, policy } = this.#dependencies;
+    const { role, policy, upstreamReturn } = this.#dependencies;
     if (nowMs >= this.#sampleDueMs) this.#sampleDueMs = endOfPauseMs(nowMs, policy.sample());
-    return { state: role.state, running: new Set(this.#running.keys()), autoFailover: policy.facts };
+    return {
+      state: role.state,
+      running: new Set(this.#running.keys()),
+      hasMoved: upstreamReturn.hasMoved,
+      autoFailover: policy.facts,
+    };
   }
 
   #begin(task: ControlTask): void {
@@ -106,13 +113,15 @@ export class ControlLoop {
   }
 
   #perform(task: ControlTask): Promise<number> | number {
-    const { coordinator, policy, runHousekeeping } = this.#dependencies;
+    const { coordinator, policy, upstreamReturn, runHousekeeping } = this.#dependencies;
     switch (task) {
       case 'upkeep':
         runHousekeeping();
         return LIMITS.heartbeatIntervalMs;
       case 'poll':
         return coordinator.poll();
+      case 'return':
+        return upstreamReturn.attempt();
       default:
         return policy.perform(task);
     }

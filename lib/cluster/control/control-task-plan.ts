@@ -8,12 +8,16 @@ export type ControlTask =
   | 'upkeep'
   /** Asks the peers for their states. A primary looks for a rival, and any other node for the primary. */
   | 'poll'
+  /** Brings a read replica back to the node at its option `follow`. */
+  | 'return'
   | AutoFailoverTask;
 
 export interface ControlTaskFacts {
   readonly state: RoleState;
   /** The control tasks that are still under way. */
   readonly running: ReadonlySet<ControlTask>;
+  /** True if this is a read replica that follows another node than the configured one. */
+  readonly hasMoved: boolean;
   /** This is undefined if the node has no arbiter. */
   readonly autoFailover: AutoFailoverFacts | undefined;
 }
@@ -25,8 +29,14 @@ const SWAPPING: readonly ControlTask[] = ['keep-record', 'take-over'];
 const ROUTINE: readonly ControlTask[] = ['upkeep', 'poll', 'keep-record', 'object'];
 
 /** Returns the control tasks that the node may begin now. */
-export function planControlTasks({ state, running, autoFailover }: ControlTaskFacts): readonly ControlTask[] {
+export function planControlTasks({
+  state,
+  running,
+  hasMoved,
+  autoFailover,
+}: ControlTaskFacts): readonly ControlTask[] {
   const tasks: ControlTask[] = ['upkeep', 'poll'];
+  if (hasMoved) tasks.push('return');
   if (autoFailover !== undefined) {
     tasks.push(...tasksWithArbiter(state, autoFailover), 'check-arbiter', 'check-witness');
   }

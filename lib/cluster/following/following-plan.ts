@@ -58,10 +58,17 @@ export function chooseRelay(own: PeerState, peers: readonly PeerState[]): PeerSt
   return peers.find(
     (peer) =>
       peer.state === 'following' &&
-      peer.isFollowing &&
       peer.members.some(({ nodeId }) => nodeId === peer.nodeId) &&
-      peer.clusterId === own.clusterId &&
-      Math.min(sharedWith(own, peer), peer.end.lsn) >= own.end.lsn,
+      canBeUpstream(own, peer),
+  );
+}
+
+/** Returns true if the peer is the primary or hears it, and has all of this node's log. */
+export function canBeUpstream(own: PeerState, peer: PeerState): boolean {
+  return (
+    (peer.state === 'primary' || (peer.state === 'following' && peer.isFollowing)) &&
+    peer.clusterId === own.clusterId &&
+    Math.min(sharedWith(own, peer), peer.end.lsn) >= own.end.lsn
   );
 }
 

@@ -204,7 +204,7 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
         (await upgradeTo(version)).stdout.match(/node\d(?=\/install)/g);
       expect(await orderOf('2.10.0')).to.deep.equal(['node3', 'node4', 'node2', 'node1']);
       expect(await orderOf('2.9.0')).to.deep.equal(['node4', 'node2', 'node1', 'node3']);
-      expect((await upgradeTo('2.9.0')).stderr).to.include('If node3 follows the primary');
+      expect((await upgradeTo('2.9.0')).stderr).to.include('node3 must follow its configured upstream');
     });
 
     it("changes no folder if a machine's configuration is broken", async () => {

@@ -17,6 +17,7 @@ describe('the control loop', () => {
       role: { state: 'following', fail: (error) => failures.push(messageOf(error)) },
       coordinator: { poll: () => Promise.reject(new Error('no answer')), news: new Broadcast() },
       policy: manualFailover({} as NodeControls),
+      upstreamReturn: { hasMoved: false, attempt: () => Promise.resolve(0) },
       runHousekeeping: () => assert(false, 'a bug'),
     }).start();
     await clock.advance(10);
@@ -37,6 +38,7 @@ describe('the control loop', () => {
       role: { state: 'following', fail: () => {} },
       coordinator: { poll, news: new Broadcast() },
       policy: manualFailover({} as NodeControls),
+      upstreamReturn: { hasMoved: false, attempt: () => Promise.resolve(0) },
       runHousekeeping: () => {},
     }).start();
     await clock.advance(10);

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
-import { restore, stub } from 'sinon';
+import { restore, spy, stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { LogSender } from '../../../lib/cluster/replication/log-sender.ts';
+import { UpstreamLink } from '../../../lib/cluster/replication/upstream-link.ts';
 import { readDurableJson, writeDurableJson } from '../../../lib/env/disk/durable-file.ts';
+import { sleep } from '../../../lib/env/time/clock.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { StampedCalls } from '../../faults/simulation/stamped-calls.ts';
@@ -198,6 +200,99 @@ describe('a read replica', () => {
     await cluster.clock.advance(6_000);
     expect(statusOf(far).upstream).to.include({ url: a.url, connected: true });
     await expectReadReplica(far, a);
+  });
+
+  describe('that has moved to the primary', () => {
+    const upstreamOf = (machine: Machine): string => statusOf(machine).upstream!.url;
+
+    async function startMoved(upstream = b): Promise<Machine> {
+      const far = await start({ follow: upstream.url });
+      await upstream.stop();
+      await cluster.until(() => upstreamOf(far) === a.url);
+      return far;
+    }
+
+    /** Puts a tunnel in front of b, and returns the times at which it was asked for the log. */
+    function openTunnel(passesLog: () => boolean): number[] {
+      const askedMs: number[] = [];
+      cluster.network.listen('http://tunnel', (request) => {
+        if (!request.target.startsWith('/wal')) return cluster.handlerOf(b.node)(request);
+        askedMs.push(cluster.clock.monotonicMs());
+        return passesLog()
+          ? cluster.handlerOf(b.node)(request)
+          : Promise.reject(new ShiplogError('not-ready', 'no log'));
+      });
+      return askedMs;
+    }
+
+    it('returns to follow within seconds after that node is back', async () => {
+      const far = await startMoved();
+      await cluster.expectWritten(a, 'meanwhile');
+      await cluster.clock.advance(60_000);
+      await b.start();
+      await cluster.clock.advance(8_000);
+      expect(statusOf(far).upstream).to.include({ url: b.url, connected: true });
+      await expectReadReplica(far, a);
+    });
+
+    it('returns after a restart of its own, and also to a read replica', async () => {
+      const hub = await start({ follow: b.url }, 'hub');
+      const far = await startMoved(hub);
+      await far.stop();
+      await restart(hub);
+      await restart(far);
+      expect(statusOf(far).upstream).to.include({ url: hub.url, connected: true });
+    });
+
+    it('stays while the node at follow does not hear the primary', async () => {
+      const hub = await start({ follow: b.url }, 'hub');
+      const far = await startMoved(hub);
+      for (const { url } of [a, b]) cluster.network.partition(hub.url, url);
+      const stops = spy(UpstreamLink.prototype, 'stop');
+      await hub.start();
+      await cluster.clock.advance(30_000);
+      expect(statusOf(far).upstream).to.include({ url: a.url, connected: true });
+      expect(stops.callCount).to.equal(0);
+    });
+
+    it('does not return to a node that follows it', async () => {
+      const hub = await start({ follow: b.url }, 'hub');
+      const far = await startMoved(hub);
+      await restart(hub, { follow: far.url });
+      await cluster.clock.advance(3_000);
+      expect([far, hub].map(upstreamOf)).to.deep.equal([a.url, far.url]);
+    });
+
+    it('stays if the node at follow lacks a write that arrived during the question', async () => {
+      const hub = await start({ follow: b.url }, 'hub');
+      const far = await startMoved(hub);
+      const { stop } = UpstreamLink.prototype;
+      const stops = stub(UpstreamLink.prototype, 'stop').callsFake(async function (this: UpstreamLink) {
+        for (const { url } of [a, b]) cluster.network.partition(hub.url, url);
+        await a.put('late', 'write');
+        await sleep(cluster.clock, 100);
+        return stop.call(this);
+      });
+      await hub.start();
+      await cluster.until(() => stops.called);
+      await cluster.clock.advance(300);
+      expect([far.get('late'), hub.get('late')]).to.deep.equal(['write', undefined]);
+      expect(statusOf(far).upstream).to.include({ url: a.url, connected: true });
+    });
+
+    it('returns by the URL in follow, and ever more rarely if no log comes from there', async () => {
+      let passesLog = true;
+      const askedMs = openTunnel(() => passesLog);
+      const far = await start({ follow: 'http://tunnel' });
+      passesLog = false;
+      await restart(b);
+      await cluster.clock.advance(400_000);
+      const gapsMs = askedMs.slice(1).map((timeMs, index) => timeMs - askedMs[index]!);
+      expect(Math.max(...gapsMs)).to.be.within(120_000, 160_000);
+      passesLog = true;
+      await cluster.clock.advance(320_000);
+      expect(statusOf(far).upstream).to.include({ url: 'http://tunnel', connected: true });
+    });
   });
 
   it('follows another member if it can not reach the primary', async () => {

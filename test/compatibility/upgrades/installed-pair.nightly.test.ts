@@ -54,6 +54,8 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
   const applications = new Map<string, SessionApplication>();
   /** The old release has deleted the invoices right after this position, and no session has changed before it. */
   let beforeMistake: string;
+  /** The URL of the chained replica's configured upstream. */
+  let follow: string;
 
   before(async function () {
     requires(this, ...SITE_REQUIREMENTS, 'minio');
@@ -179,7 +181,7 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
     await site.type(`old/bin/shiplog init add ${CHAINED.address}`);
     const file = join(site.home, 'shiplog-cluster', CHAINED.name, `${CHAINED.name}.json`);
     const { firstPrimary: _, ...options } = JSON.parse(readFileSync(file, 'utf8')) as Record<string, unknown>;
-    const follow = urlOf((await inOrder('replica'))[0]!);
+    follow = urlOf((await inOrder('replica'))[0]!);
     writeFileSync(file, JSON.stringify({ ...options, follow }, null, 2));
     await runScript(CHAINED.address, CHAINED.name, 'install.sh');
   }
@@ -218,8 +220,8 @@ describe(`an installed pair of ${OLD.version} with a million sessions, under loa
 
   /** The members' restarts leave the upstream in either role, depending on how long they take. */
   async function makeUpstreamOfChained(role: 'primary' | 'replica'): Promise<void> {
-    const { url } = (await statusOf(CHAINED)).upstream!;
-    const target = NODES.find((node) => (urlOf(node) === url) === (role === 'primary'))!;
+    await eventually(async () => (await statusOf(CHAINED)).upstream!.url === follow, LONG_WAIT);
+    const target = NODES.find((node) => (urlOf(node) === follow) === (role === 'primary'))!;
     await site.type(`bin/shiplog promote ${urlOf(target)} --yes`);
     await untilAllWorks();
   }
