@@ -46,7 +46,7 @@ function addSubcommand(failover: Command, context: CommandContext, subcommand: S
   const { name, summary, description } = subcommand;
   withNodeOptions(failover.command(name))
     .summary(summary)
-    .description(`${description} You can send the command to any node.`)
+    .description(`${description} You can send the command to any member.`)
     .addHelpText(
       'after',
       `

@@ -1,4 +1,5 @@
 /** Executes an operator's pause or resume: saves it on this node, and spreads it to the members. */
+import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
@@ -13,6 +14,13 @@ const SPREAD_TIMEOUT_MS = 2 * LIMITS.heartbeatIntervalMs;
 
 export async function switchPause(shared: FailoverState, isPaused: boolean): Promise<FailoverPauseOutcome> {
   const { clock, logger, facts, members, coordinator, file, register } = shared;
+  if (facts.replicaRole === 'read-replica') {
+    const urls = members.all.map(({ url }) => url).join(', ');
+    throw new ShiplogError(
+      'bad-request',
+      `a read replica has no part in failover, so send the command to a member: ${urls}`,
+    );
+  }
   const ask = (asked: readonly Member[]): Promise<ReadonlyMap<string, PeerState>> =>
     coordinator.peers.askStates(asked.map(({ url }) => url));
   let unreached = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId);

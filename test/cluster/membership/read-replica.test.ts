@@ -362,6 +362,13 @@ describe('a read replica', () => {
     await expectReadReplica(far, a);
   });
 
+  it('refuses to pause failover, which the members would ignore, and names them', async () => {
+    const far = await start({ follow: b.url });
+    const failure = await cluster.clock.until(far.node.admin.setFailoverPaused(true).catch(String));
+    expect(failure).to.include(`send the command to a member: ${a.url}, ${b.url}`);
+    expect(statusOf(far).failover!.isPaused).to.equal(false);
+  });
+
   it('stays one if its directory is copied', async () => {
     const far = await start({ follow: b.url });
     await far.stop();
