@@ -30,6 +30,7 @@ const POD_COUNT = 3;
 /** Shorter delays save time, and give the nodes less room than the defaults do. */
 const SHORT_DELAYS = '--set=minReadySeconds=0,shutdownDelaySeconds=1';
 const WRITES_PER_STEP = 10;
+const DELETION_COUNT = 5;
 const READ_TIMEOUT_MS = 10_000;
 
 describe('the Helm chart, installed in Kubernetes', function () {
@@ -107,6 +108,20 @@ describe('the Helm chart, installed in Kubernetes', function () {
       await whenSettled(oldPods);
       expect(await readSecret('tokens')).to.deep.equal(tokens);
       expect(await readCa()).to.equal(ca);
+      await expectNoLostWrite();
+    });
+
+    it("goes on when the primary's pod is deleted, and loses no write", async () => {
+      for (let round = 0; round < DELETION_COUNT; round += 1) {
+        const { pod } = await whenSettled();
+        await moreWrites();
+        writer.longestPauseMs = 0;
+        await cluster.request('DELETE', `pods/${pod.metadata.name}`);
+        expect((await whenSettled([pod])).status.name).not.to.equal(pod.metadata.name);
+        await moreWrites();
+        // docs/reference/reliability.md quotes this figure from an idle machine.
+        console.log(`      writes paused for ${writer.longestPauseMs.toFixed(0)} ms`);
+      }
       await expectNoLostWrite();
     });
 

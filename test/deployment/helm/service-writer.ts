@@ -22,6 +22,8 @@ export class ServiceWriter {
   readonly acknowledged = new Map<string, string>();
   /** Says for each write that was not acknowledged what happened. The writer repeats none. */
   readonly failures: string[] = [];
+  /** The longest time between two acknowledgements. A test may reset it. */
+  longestPauseMs = 0;
   readonly #options: ServiceWriterOptions;
   readonly #writing: Promise<void>;
   #isStopped = false;
@@ -37,12 +39,15 @@ export class ServiceWriter {
   }
 
   async #run(): Promise<void> {
+    let acknowledgedMs = performance.now();
     for (let index = 0; !this.#isStopped; index += 1) {
       const key = `key-${index}`;
       const value = `value-${index}`;
       try {
         await this.#write(index, key, value);
         this.acknowledged.set(key, value);
+        this.longestPauseMs = Math.max(this.longestPauseMs, performance.now() - acknowledgedMs);
+        acknowledgedMs = performance.now();
       } catch (error) {
         this.failures.push(`${key}: ${String(error)}`);
       }
