@@ -5,9 +5,4 @@ export interface AcceptedDifference {
 }
 
 /** Where today's code may differ from the recorded release. An entry that no longer applies fails the tests. */
-export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [
-  {
-    difference: 'lost: option cacheBytes defaults to 67108864',
-    reason: 'The default is now up to a quarter of the memory, so that a large table is cached whole.',
-  },
-];
+export const ACCEPTED_DIFFERENCES: readonly AcceptedDifference[] = [];
