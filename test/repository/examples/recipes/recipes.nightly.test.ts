@@ -254,7 +254,9 @@ describe('the recipes', () => {
 
         it('stays at the first URL when a slow read ends at another node', async () => {
           const held: ServerResponse[] = [];
-          const first = await scripted(notInStep, success('first'));
+          // The check of the first URL must not end before the slow read has chosen its node.
+          const checks: ServerResponse[] = [];
+          const first = await scripted(notInStep, (response) => checks.push(response), success('first'));
           const second = await scripted(
             success('second'),
             (response) => held.push(response),
@@ -263,7 +265,8 @@ describe('the recipes', () => {
           const db = connect({ urls: [first.url, second.url] });
           await db.call('get', 'a');
           const slow = db.call('get', 'a');
-          await eventually(() => held.length > 0);
+          await eventually(() => held.length > 0 && checks.length > 0);
+          success('first')(checks[0]!);
           await eventually(async () => (await db.call('get', 'a')) === hexOf('first'));
           success('second')(held[0]!);
           await slow;
