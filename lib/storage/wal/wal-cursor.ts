@@ -148,14 +148,17 @@ export class WalCursor {
   /**
    * Returns the next chunk, or undefined if the cursor is at the durable end of the log. In that case the
    * caller should wait until `wal.durable` exceeds `point.lsn`.
+   * @param endsWithOpenFrame makes the chunk end with the frame that the last chunk has begun, if there is one.
    * @throws ShiplogError `position-gone` if retention has removed the next segment, `log-damaged` if a frame
    * fails verification.
    */
-  async next(): Promise<WalChunk | undefined> {
+  async next(endsWithOpenFrame = false): Promise<WalChunk | undefined> {
+    const openBytes = endsWithOpenFrame ? this.#frame?.remainingBytes : undefined;
+    const bytesMax = Math.min(this.#chunkBytes, openBytes ?? Infinity);
     const parts: Buffer[] = [];
     let isBorrowed = false;
     let size = 0;
-    while (size < this.#chunkBytes) {
+    while (size < bytesMax) {
       if (this.#segment === undefined || this.#offset === this.#segment.sizeBytes) {
         // A chunk carries only one salt, so it must not span two segments.
         if (size > 0 || !(await this.#enterNextSegment())) break;
@@ -166,7 +169,7 @@ export class WalCursor {
       if (cached === undefined && size > 0) break;
       const available = cached ?? (await this.#readFile(this.#segment));
       const offsetBefore = this.#offset;
-      size += this.#take(available, this.#chunkBytes - size, this.#segment, parts);
+      size += this.#take(available, bytesMax - size, this.#segment, parts);
       // The next frame's header does not fit into this chunk.
       if (this.#offset === offsetBefore) break;
     }

@@ -120,13 +120,15 @@ describe('Downstream', () => {
     const { test, clock, serve, atEnd, promised } = await downstreamUnderTest();
     const query = atEnd();
     promised.bound = { epochId: EPOCH.id, sinceLsn: 1, acknowledgedLsn: 1 };
-    await clock.until(test.put('longer than a chunk', 'v'.repeat(100_000)));
+    for (const key of ['a', 'b']) await clock.until(test.put(key, 'v'.repeat(100_000)));
     const stream = reader(await serve(query));
-    expect(await kindsUntil(stream, clock, (kinds) => kinds.includes('ack-bound'))).not.to.include('frame 2');
+    expect(await kindsUntil(stream, clock, (kinds) => kinds.includes('heartbeat'))).to.include('ack-bound');
+    // The stream is now in the middle of frame 3, which is longer than a chunk.
+    expect(await clock.until(stream.next())).to.deep.equal([]);
     promised.bound = undefined;
     await clock.until(test.put('local', '1'));
-    const kinds = await kindsUntil(stream, clock, (each) => each.includes('frame 3'));
-    expect(kinds).to.deep.equal(['frame 2', 'ack-bound', 'frame 3']);
+    const kinds = await kindsUntil(stream, clock, (each) => each.includes('frame 4'));
+    expect(kinds).to.deep.equal(['frame 3', 'ack-bound', 'frame 4']);
     await stream.leave();
   });
 
@@ -149,6 +151,23 @@ describe('Downstream', () => {
     ];
     expect(kinds.every((kind) => kind === 'heartbeat')).to.be.true;
     expect(clock.monotonicMs() - startedMs).to.be.within(9_000, 11_000);
+    await stream.leave();
+  });
+
+  it('sends heartbeats to a follower that catches up, although no full chunk ends with a frame', async () => {
+    const { test, clock, serve, atEnd } = await downstreamUnderTest();
+    const query = atEnd();
+    for (let index = 0; index < 8; index += 1) await clock.until(test.put('k', 'v'.repeat(100_000)));
+    const stream = reader(await serve(query));
+    const untilHeartbeat = (): Promise<string[]> =>
+      kindsUntil(stream, clock, (kinds) => kinds.includes('heartbeat'));
+    expect(await untilHeartbeat()).to.deep.equal(['hello', 'salt', 'frame 2', 'heartbeat']);
+    expect(await kindsUntil(stream, clock, (kinds) => kinds.length >= 2)).to.deep.equal([
+      'frame 3',
+      'frame 4',
+    ]);
+    await clock.advance(LIMITS.heartbeatIntervalMs);
+    expect(await untilHeartbeat()).to.deep.equal(['frame 5', 'heartbeat']);
     await stream.leave();
   });
 
