@@ -3,7 +3,7 @@
  *
  * A delete or a worker's pop frees space in the end, but first it needs space in the log and in SQLite's WAL. So
  * once only the reserve is left, a primary refuses ordinary writes. A replica refuses nothing, because it must
- * apply what the primary commits.
+ * apply what the primary commits. Instead, it keeps its log from running ahead of its table (see `isLogTooFarAhead`).
  *
  * A node that is short of space also removes log that it would otherwise keep (see wal/retention.ts). That space
  * joins the reserve, so that workers can use it and senders can't fill it.
@@ -88,6 +88,14 @@ export class DiskReserve {
   }
 
   /**
+   * True if the table should catch up before the log grows further. Otherwise the log could take the space that
+   * the next checkpoint needs, and only that checkpoint would let the log shrink.
+   */
+  get isLogTooFarAhead(): boolean {
+    return this.#needsStoreAt(this.#leftOf(this.#options.store.freeBytes));
+  }
+
+  /**
    * Returns false if SQLite's WAL might not hold the pages that these deletes change. SQLite applies a frame in one
    * transaction, so the node would be stuck at that frame, and could not free any space.
    */
@@ -121,11 +129,10 @@ export class DiskReserve {
   }
 
   async #measure(): Promise<DiskShortage> {
-    const { store, table, applyPending, onRefused } = this.#options;
+    const { store, applyPending, onRefused } = this.#options;
     let leftBytes = await this.#measureLeftBytes();
     // The estimate for pending operations is high, so a burst waits for the store before it is refused.
-    const mayLackRoom = leftBytes - COPIES * LIMITS.groupBytesMax < BASE_BYTES;
-    if (mayLackRoom && table.unappliedBytes >= AWAITED_BYTES_MIN) {
+    if (this.#needsStoreAt(leftBytes)) {
       await applyPending();
       leftBytes = await this.#measureLeftBytes();
     }
@@ -141,6 +148,11 @@ export class DiskReserve {
     onRefused();
     const message = `the last ${Math.ceil(reserveBytes / MIB)} MiB of the disk are left for deletes and for the workers of queues, which free it`;
     return { refusal: new ShiplogError('disk-full', message, { retryAfterS: 5 }), hasRoom };
+  }
+
+  #needsStoreAt(leftBytes: number): boolean {
+    const mayLackRoom = leftBytes - COPIES * LIMITS.groupBytesMax < BASE_BYTES;
+    return mayLackRoom && this.#options.table.unappliedBytes >= AWAITED_BYTES_MIN;
   }
 
   async #measureLeftBytes(): Promise<number> {

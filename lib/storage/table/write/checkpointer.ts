@@ -129,6 +129,12 @@ export class Checkpointer implements Backlog {
     this.#running = this.#run().catch(this.#options.onFailed);
   }
 
+  /** Starts a checkpoint unless one is running, and waits until it has ended, also if it makes no progress. */
+  async attempt(): Promise<void> {
+    this.request();
+    await this.#running;
+  }
+
   async #run(): Promise<void> {
     const { clock, metrics } = this.#options;
     const startedMs = clock.monotonicMs();
